@@ -2,6 +2,8 @@
 
 #include "rules_private.h"
 
+#include "tide/model/sample.h"
+
 /* Beyond this, no more names are noted. */
 #define NAMES_BYTES_MAX 4096u
 
@@ -23,6 +25,12 @@ bool tide__rule_labels(const struct tide__rule *rule, struct tide_labels from,
     if (!tide_label_builder_init(from, rule->label_count + 1, arena, &edit))
         return false;
     tide_label_builder_set(&edit, TIDE_SLICE(TIDE_LABEL_METRIC), rule->name);
+    /* What a rule makes of deltas must not be added up like them. The label stays, because a series
+     * from before its sender has turned to deltas may have the same other labels. */
+    if (tide_slice_eq(tide_labels_get(from, TIDE_SLICE(TIDE_LABEL_TEMPORALITY)),
+                      TIDE_SLICE(TIDE_TEMPORALITY_DELTA)))
+        tide_label_builder_set(&edit, TIDE_SLICE(TIDE_LABEL_TEMPORALITY),
+                               TIDE_SLICE("unspecified"));
     for (size_t i = 0; i < rule->label_count; i++)
         tide_label_builder_set(&edit, rule->labels[i].name, rule->labels[i].text);
     *out = (struct tide_labels){edit.pairs, edit.count};

@@ -7,6 +7,7 @@ import time
 import unittest
 
 import aging
+import backups
 from backups import run
 from clocks import HOUR, PASSED_TIME, Clock
 from noise import write_noise
@@ -68,22 +69,25 @@ class EveryEndpoint(unittest.TestCase):
 
 
 class Conflicts(unittest.TestCase):
-    def test_a_different_value_for_a_flushed_sample_is_counted_once(self):
+    def test_a_restored_value_that_differs_from_a_stored_one_is_counted_once(self):
         at_ms = int(time.time()) // 86400 * 86400 * 1000 - 3_600_000
         nan = float("nan")
         with Tidemark(config=CONFIG % "true") as tide:
 
-            def write_and_compact(*values):
+            def restore_and_compact(*values):
                 body = v1_series(
                     {"__name__": "m", "job": "a"}, [(at_ms + 1000 * i, value) for i, value in enumerate(values)]
                 )
-                self.assertEqual(tide.write(body).status, 204)
+                with Tidemark() as source, tempfile.TemporaryDirectory() as folder:
+                    self.assertEqual(source.write(body).status, 204)
+                    backups.run("backup", source, folder)
+                    backups.run("restore", tide, folder)
                 self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
                 return tide.metrics()["tide_compactor_conflicting_samples_total"]
 
-            self.assertEqual(write_and_compact(1.0, 5.0, 5.0, 0.0, nan), 0)
-            self.assertEqual(write_and_compact(1.0, 4.0, 6.0, -0.0, nan, 7.0), 2)
-            self.assertEqual(write_and_compact(1.0, 5.0, 6.0), 2)
+            self.assertEqual(restore_and_compact(1.0, 5.0, 5.0, 0.0, nan), 0)
+            self.assertEqual(restore_and_compact(1.0, 4.0, 6.0, -0.0, nan, 7.0), 2)
+            self.assertEqual(restore_and_compact(1.0, 5.0, 6.0), 2)
             self.assertEqual(
                 [value for _, value in tide.query("m[1m]", at_ms / 1000 + 2)[0]["values"]], ["1", "5", "6"]
             )

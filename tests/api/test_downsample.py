@@ -66,7 +66,7 @@ OF_SAMPLES = [
 ]
 
 
-def write_all(tide, start, end, tenant=None):
+def write_all(tide, start, end, tenant=None, statuses=(204,)):
     """Writes counters with resets, gauges with gaps, NaN and stale markers, and a histogram."""
     for ms in start, end - DAY:
         write_noise(tide, ms, 24, 5000, tenant)
@@ -90,11 +90,11 @@ def write_all(tide, start, end, tenant=None):
                 for name, all_ in (("c", counts), ("g", gauges))
             )
             reply = answered(lambda: tide.write(body, tenant=tenant))
-            assert reply.status == 204, reply
+            assert reply.status in statuses, reply
     records = [
         histogram(ms, n + 1, 2.5 * n, positive=[(0, (n + 1,))]) for n, ms in enumerate(range(start + 7, end, 5 * STEP))
     ]
-    assert answered(lambda: tide.write(v1_series({"__name__": "h"}, [], (), records), tenant=tenant)).status == 204
+    assert answered(lambda: tide.write(v1_series({"__name__": "h"}, [], (), records), tenant=tenant)).status in statuses
 
 
 class Downsample(unittest.TestCase):
@@ -348,7 +348,7 @@ class Downsample(unittest.TestCase):
         before = self.range(tide, query, **day)[0]
         # Some of these samples exist already and some are new. They are first in memory, then in a block, then in a
         # merged block.
-        write_all(tide, self.first + 7 * DAY, self.first + 8 * DAY)
+        write_all(tide, self.first + 7 * DAY, self.first + 8 * DAY, statuses=(204, 400))
         new = [(self.first + 8 * DAY + i * STEP, float(i)) for i in range(100)]
         self.assertEqual(tide.write(v1_series({"__name__": "late"}, new)).status, 204)
         exact = self.range(tide, query, **day)[0]

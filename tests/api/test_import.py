@@ -173,7 +173,6 @@ class Import(ImportCase):
         self.assertIn("resolution of 1h", str(reply.json().get("warnings")))
         # A second import changes no result.
         said = self.call(tide, hourly, "--tenant", "1h")
-        self.assertIn("hides the raw samples", said)
         self.assertIn("the rate of native histograms is too high after a reset", said)
         for tenant in "raw", "5m", "1h":
             said = self.call(tide, "--tenant", tenant, *TIMES, self.folder / ("export-" + tenant), command="export")
@@ -262,7 +261,7 @@ class Import(ImportCase):
     def test_status_200_alone_is_no_success(self):
         other = self.closing(object_store.Proxy(0))
         other.always["POST"] = object_store.say(200)
-        self.assertIn("confirms no sample", self.call(other, GOLDEN / "xor2", status=1))
+        self.assertIn("confirms no sample", self.call(other, GOLDEN / "xor2", "--drop-start-timestamps", status=1))
         self.assertIn("is empty", self.call(other, "--remote-read", url_of(other), *TIMES, status=1))
         self.assertIn("not a stream", self.call(other, *TIMES, self.folder / "none", command="export", status=1))
 

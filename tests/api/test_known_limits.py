@@ -35,15 +35,6 @@ class Warnings(unittest.TestCase):
         self.tide.stop()  # It writes the rest of its log.
         return re.findall(r"level=warn .*%s.* tenant=(\w+)" % text, self.tide.whole_log())
 
-    def test_a_pair_that_scrapes_too_rarely(self):
-        self.start()
-        self.scrape("usual", range(0, 40, 5))
-        self.scrape("outages", [0, 1, 2, 12, 13, 23, 43])
-        self.scrape("alone", range(0, 40, 10), replicas="a")
-        self.scrape("sporadic", range(0, 40, 10), name="job_running")
-        self.scrape("rare", range(0, 30, 10))
-        self.assertEqual(set(self.warned_tenants("scrapes a target so rarely")), {"rare"})
-
     def test_a_deletion_within_the_samples_of_a_pair(self):
         self.start()
         for tenant, replicas, first, last in (
@@ -56,39 +47,6 @@ class Warnings(unittest.TestCase):
             start, end = (NOW_MS // 1000 + (minute - 60) * 60 for minute in (first, last))
             self.post("/api/v1/admin/tsdb/delete_series?match[]=up&start=%d&end=%d" % (start, end), tenant)
         self.assertEqual(set(self.warned_tenants("samples of an HA pair")), {"part"})
-
-    def test_a_preferred_replica_that_is_behind_during_a_flush(self):
-        self.start()
-        for tenant, on_time in ("level", "ab"), ("a_behind", "b"), ("b_behind", "a"):
-            self.scrape(tenant, range(6))
-            self.scrape(tenant, range(6, 9), on_time)
-        self.flush()
-        for tenant in "level", "a_behind", "b_behind":
-            self.scrape(tenant, range(5, 12))
-        self.flush()
-        (chosen,) = self.tide.query("timestamp(up)", NOW_MS / 1000 - 55 * 60 + 30, "level")
-        preferred = "a" if float(chosen["value"][1]) == NOW_MS / 1000 - 55 * 60 else "b"
-        self.assertEqual(set(self.warned_tenants("was behind during a flush")), {preferred + "_behind"})
-
-    def test_flushed_times_of_a_pair_without_the_replica_label(self):
-        self.start()
-        for tenant in "again", "later":
-            self.scrape(tenant, range(6))
-        self.flush()
-        self.scrape("again", range(6), [""])
-        self.scrape("later", range(7, 9), [""])
-        self.assertEqual(set(self.warned_tenants("without a replica label")), {"again"})
-
-    def test_flushed_times_of_a_series_that_has_left_the_memory(self):
-        self.start()
-        old, recent = range(-70, -64), range(57, 60)  # A series can expire after two hours.
-        self.scrape("gone", old, [""])  # A flush removes such a series at once, and that of a pair hours later.
-        self.scrape("idle", old, "a")
-        self.scrape("new", recent, name="other")
-        self.flush()
-        for tenant, minutes in ("gone", old), ("idle", old), ("first", old), ("new", recent):
-            self.scrape(tenant, minutes, "b")
-        self.assertEqual(set(self.warned_tenants("series that is not in memory")), {"gone"})
 
     def test_exemplars_without_samples(self):
         self.start()

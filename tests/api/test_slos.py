@@ -136,6 +136,17 @@ class Objectives(unittest.TestCase):
             {"sum_over_time(slo:sli_error:increase1m[1h])": 57},
         )
 
+    def test_the_first_point_of_deltas_counts_once(self):
+        self.check(
+            [{"name": "a", "objective": 99, "total": "requests", "errors": 'requests{code="500"}'}],
+            {
+                'up{job="j",instance="i"}': "1x30",
+                'requests{job="j",instance="i",code="200",__temporality__="delta"}': "100x30",
+                'requests{job="j",instance="i",code="500",__temporality__="delta"}': "_x10 10 _x10 7",
+            },
+            {"sum_over_time(slo:sli_error:increase1m[1h])": 17},
+        )
+
     def test_a_start_timestamp_shows_a_new_counter_and_it_counts_once(self):
         slo = {"name": "a", "objective": 99, "total": "requests", "errors": "errors"}
         path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "slo.yml")

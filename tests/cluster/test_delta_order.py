@@ -1,7 +1,9 @@
 """The sums of deltas do not depend on the order, repetition and delay of their requests, nor on what happens between."""
 
 import json
+import pathlib
 import random
+import subprocess
 import tempfile
 import time
 import unittest
@@ -11,7 +13,7 @@ from cluster import Cluster
 from history import take_over
 from importing import ImportCase
 from seed import SEED
-from tidemark import Tidemark
+from tidemark import PROGRAM, Tidemark
 from waiting import wait_until
 
 NOW = int(time.time())
@@ -107,7 +109,7 @@ class Order(ImportCase):
         self.check(imported)
 
     def test_takeovers(self):
-        config = "blocks: {store: %s}\n" % self.enterContext(tempfile.TemporaryDirectory())
+        config = f"blocks: {{store: {self.enterContext(tempfile.TemporaryDirectory())}}}\n"
         writers, epochs = [self.server(config)], iter(range(1, 10))
 
         def replace():
@@ -155,6 +157,17 @@ class Queries(unittest.TestCase):
                 ('orders_total{__temporality__="delta"}', 120),
             ):
                 self.assertEqual([float(each["value"][1]) for each in tide.query(query, NOW)], [value], query)
+
+    def test_a_recorded_result_is_no_delta(self):
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (folder / "rules.yml").write_text("groups: [{name: g, rules: [{record: level, expr: 'increase(x[1h])'}]}]")
+        recorded = {"labels": '{__temporality__="unspecified"}', "value": 0}
+        test = {
+            "input_series": [{"series": 'x{__temporality__="delta"}', "values": "5"}],
+            "promql_expr_test": [{"eval_time": "20m", "expr": "delta(level[10m])", "exp_samples": [recorded]}],
+        }
+        (folder / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": [test]}))
+        subprocess.run([PROGRAM, "test-rules", folder / "tests.yml"], check=True)
 
 
 if __name__ == "__main__":

@@ -380,11 +380,19 @@ def write(program, folder):
     shutil.rmtree(folder / "copy")
 
 
+def upgrade_config(folder):
+    """Takes the step that the changelog asks for at the upgrade to 0.5.0."""
+    config = folder / "tidemark.yaml"
+    config.write_text(config.read_text(encoding="utf-8").replace("otlp: {delta: cumulative}\n", ""), encoding="utf-8")
+
+
 def unpack(version, parent):
     """Unpacks the files of a release, and returns their folder."""
     with tarfile.open(RELEASES / (version + ".tar.gz")) as archive:
         archive.extractall(parent)
-    return pathlib.Path(parent, "golden")
+    folder = pathlib.Path(parent, "golden")
+    upgrade_config(folder)
+    return folder
 
 
 def compare_response(test, found, expected):

@@ -120,9 +120,7 @@ def unpack(archive, parent):
     with tarfile.open(archive) as files:
         files.extractall(parent, filter="data")
     folder = pathlib.Path(parent, "golden")
-    # This is the step that the changelog asks for at the upgrade to 0.5.0.
-    config = folder / "tidemark.yaml"
-    config.write_text(config.read_text(encoding="ascii").replace("otlp: {delta: cumulative}\n", ""), encoding="ascii")
+    golden.upgrade_config(folder)
     layout = json.loads((folder / "layout.json").read_text(encoding="ascii"))
     offset_s = clock_offset_s(layout["clock_s"])
     shift_file_times(folder, -offset_s)

@@ -3,7 +3,8 @@
  * values are equal. So the second one moves to the next millisecond that is free.
  *
  * Only the newest points are remembered, because those of one millisecond arrive together. A retry
- * that comes later gets no later time than before, so it never counts twice. Threads: any. */
+ * gets the same time again. One that meets other points of its millisecond in another process may
+ * not. Threads: any. */
 #ifndef TIDE_DISTRIBUTOR_SERIES_DELTA_TIMES_PRIVATE_H
 #define TIDE_DISTRIBUTOR_SERIES_DELTA_TIMES_PRIVATE_H
 

@@ -193,6 +193,7 @@ static enum tide_err omit_flushed(const struct delivery *delivery, int64_t oldes
                                          .shard = delivery->shard->id,
                                          .flushed_before_ms =
                                              tide__flushed_before(delivery->shard, signal->id),
+                                         .surprises = atomic_load(&delivery->shard->surprises),
                                          .is_replayed = true,
                                          .arena = delivery->run->arena};
     enum tide_err err;

@@ -78,6 +78,16 @@ static enum tide_err propose_seal(const struct flush_job *m, uint64_t *index)
     return tide__shard_propose_wait(m->shard, &item, index);
 }
 
+/* Returns when each push that was checked without the blocks of a flush is in the log before them.
+ */
+static void begin_publication(struct tide_shard *shard, int64_t cut_ms)
+{
+    atomic_store(&shard->publishing_before_ms, cut_ms);
+    atomic_fetch_add(&shard->publications, 1);
+    while (atomic_load(&shard->proposers) > 0)
+        tide_clock_sleep_ms(1);
+}
+
 static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal)
 {
     Store__Publish publish = STORE__PUBLISH__INIT;
@@ -102,7 +112,8 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal)
     tide__item_write(kind, &publish, &item);
     tide_buf_slice(&item, tide_buf_view(&m->blocks));
     item.failed = item.failed || m->blocks.failed;
-    atomic_fetch_add(&m->shard->publications, is_compared);
+    if (is_compared)
+        begin_publication(m->shard, m->cut_ms);
     err = tide__shard_propose_wait(m->shard, &item, NULL);
     atomic_fetch_add(&m->shard->publications, is_compared);
     return err;

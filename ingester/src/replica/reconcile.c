@@ -231,6 +231,7 @@ void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t l
         (!leads || term == atomic_load_explicit(&shard->term, memory_order_relaxed)))
         return;
     atomic_store_explicit(&shard->term, term, memory_order_relaxed);
+    atomic_fetch_add(&shard->surprises, 1);
     atomic_store_explicit(&shard->leads, leads, memory_order_relaxed);
     /* A new leader has applied all entries of earlier leaders, so it knows the current settings. If
      * they do not differ, the options may have changed meanwhile, and the note of that must stay.

@@ -5,6 +5,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/signal/comparison_ops.h"
 
@@ -40,7 +41,7 @@ struct comparisons {
 /* ---- Comparing ---- */
 
 /* Compares until no flush has ended meanwhile, which would have taken items from the head that the
- * comparison has not seen in the blocks. */
+ * comparison has not seen in the blocks. After TIDE_OK, the caller is one of shard->proposers. */
 static enum tide_err compare(struct queue *queue, struct tide_shard *shard,
                              const struct waiting *waiting, struct tide_comparison *out)
 {
@@ -62,10 +63,15 @@ static enum tide_err compare(struct queue *queue, struct tide_shard *shard,
             (struct tide_comparison){.push = tide_buf_view(&waiting->write.bytes),
                                      .shard = shard->id,
                                      .flushed_before_ms = tide__flushed_before(shard, signal->id),
+                                     .surprises = atomic_load(&shard->surprises),
                                      .arena = out->arena};
         err = signal->comparisons->compare(queue->ingester->contexts[signal->id], out);
-        if (err != TIDE_OK || atomic_load(&shard->publications) == publications)
+        if (err != TIDE_OK)
             return err;
+        atomic_fetch_add(&shard->proposers, 1);
+        if (atomic_load(&shard->publications) == publications)
+            return TIDE_OK;
+        atomic_fetch_sub(&shard->proposers, 1);
     }
     return TIDE_ERR_UNAVAILABLE;
 }
@@ -79,6 +85,7 @@ static void finish(struct queue *queue, struct waiting *waiting)
     enum tide_err err = shard == NULL              ? TIDE_ERR_NOT_LEADER
                         : comparison.arena == NULL ? TIDE_ERR_NO_MEMORY
                                                    : compare(queue, shard, waiting, &comparison);
+    const bool is_proposer = err == TIDE_OK;
 
     if (err == TIDE_OK && comparison.omitted_count > 0)
         err = tide__omission_new(&(struct omitted){.series_count = comparison.series_count,
@@ -92,6 +99,8 @@ static void finish(struct queue *queue, struct waiting *waiting)
     else
         tide__shard_propose_push(shard, comparison.rest.len > 0 ? &comparison.rest : bytes,
                                  receiver.done, receiver.done_context);
+    if (is_proposer)
+        atomic_fetch_sub(&shard->proposers, 1);
     tide_buf_deinit(&comparison.rest);
     tide_buf_deinit(bytes);
     tide_arena_free(comparison.arena);
@@ -165,7 +174,8 @@ static enum tide_err choose_queue(struct tide_shard *shard, struct write *write,
     const struct tide_comparison_ops *ops = write->signal->comparisons;
     const bool is_publishing = atomic_load(&shard->publications) % 2 == 1;
     const int64_t flushed_before_ms =
-        is_publishing ? INT64_MAX : tide__flushed_before(shard, write->signal->id);
+        tide_max_i64(is_publishing ? atomic_load(&shard->publishing_before_ms) : INT64_MIN,
+                     tide__flushed_before(shard, write->signal->id));
     int64_t oldest_ms;
     const bool is_known = ops->peek_oldest(tide_buf_view(&write->bytes), &oldest_ms);
     enum tide_err err;
@@ -186,17 +196,22 @@ enum tide_err tide__propose_compared(struct tide_shard *shard, struct write *wri
                                      struct admitted receiver)
 {
     struct queue *queue = NULL;
-    const enum tide_err err = write->signal->comparisons == NULL || !tide__shard_proposes(shard)
-                                  ? TIDE_OK
-                                  : choose_queue(shard, write, &queue);
     struct tide_buf bytes = write->bytes; /* The callback may free the write. */
+    enum tide_err err;
 
-    if (err != TIDE_OK)
-        return err;
-    if (queue != NULL)
-        return enqueue(queue, write, receiver);
-    tide__shard_propose_push(shard, &bytes, receiver.done, receiver.done_context);
-    return TIDE_OK;
+    if (write->signal->comparisons == NULL) {
+        tide__shard_propose_push(shard, &bytes, receiver.done, receiver.done_context);
+        return TIDE_OK;
+    }
+    /* A new leader knows all blocks only once it has applied the entries of earlier ones. */
+    if (!tide__shard_proposes(shard))
+        return TIDE_ERR_NOT_LEADER;
+    atomic_fetch_add(&shard->proposers, 1);
+    err = choose_queue(shard, write, &queue);
+    if (err == TIDE_OK && queue == NULL)
+        tide__shard_propose_push(shard, &bytes, receiver.done, receiver.done_context);
+    atomic_fetch_sub(&shard->proposers, 1);
+    return err == TIDE_OK && queue != NULL ? enqueue(queue, write, receiver) : err;
 }
 
 enum tide_err tide__comparisons_start(struct tide_ingester *ingester)

@@ -328,6 +328,7 @@ enum tide_err tide__apply_replace(struct tide_shard *shard, const Store__Replace
             *outcome = TIDE_ERR_CONFLICT;
         return TIDE_OK;
     }
+    atomic_fetch_add(&shard->surprises, change->n_names == 0);
     pthread_rwlock_wrlock(&state->lock);
     err = tide__catalog_change(&state->blocks, shard->id, change);
     if (err == TIDE_OK)

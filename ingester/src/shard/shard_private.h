@@ -287,6 +287,12 @@ struct tide_shard {
     /* Is incremented before this node proposes the blocks of a flush whose items are compared, and
      * again when it has the result. So it is odd while items are about to leave the heads. */
     _Atomic uint32_t publications;
+    _Atomic int64_t publishing_before_ms; /* The cut of that flush. */
+    /* Threads that have read `publications`, and may propose a push that relies on it. */
+    _Atomic uint32_t proposers;
+    /* Counts the events after which blocks may have items that the heads have not seen on their way
+     * there: changes of the leader, and blocks that a restore or an import has added. */
+    _Atomic uint32_t surprises;
     struct blocks_part *blocks_part;
     struct repair_part *repair_part;
     struct service_part *service_part;

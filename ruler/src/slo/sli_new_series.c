@@ -5,6 +5,7 @@
 #include "slo_private.h"
 
 #include "tide/base/text.h"
+#include "tide/model/sample.h"
 #include "tide/promql/parse.h"
 
 struct rewrite {
@@ -52,6 +53,8 @@ static void print_new_series(const struct tide_expr *call, const struct tide_mat
         tide_buf_printf(out,
                         "on (job, instance) (up offset %.15g == 1 or target_info offset %.15g)",
                         seconds, seconds);
+        /* The call has counted the first point of deltas, which have this label. */
+        tide_buf_str(out, " and on (" TIDE_LABEL_TEMPORALITY ") vector(1)");
     } else {
         tide_buf_str(out, "start_timestamp(");
         tide_promql_print(&selector, out);

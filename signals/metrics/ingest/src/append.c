@@ -44,7 +44,9 @@ enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
 
     applier->rejects.count = applier->rejects.duplicates = 0;
     applier->rejects.duplicate_indexes =
-        tenant->owners == NULL ? NULL : &applier->duplicate_indexes;
+        tenant->owners != NULL || (applier->is_replayed && push->replaces)
+            ? &applier->duplicate_indexes
+            : NULL;
     tide_buf_reset(&applier->duplicate_indexes);
     if (err == TIDE_OK)
         err = tide_head_append(tenant->head, refs->samples, push->times_ms, push->bits,

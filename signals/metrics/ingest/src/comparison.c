@@ -28,7 +28,9 @@ void tide__known_series_note(struct tenant *tenant, int64_t flushed_before_ms)
     const int64_t now_ms = tide_clock_mono_ms();
 
     pthread_mutex_lock(&known->lock);
-    if (known->ref_end == 0 || now_ms - known->noted_ms >= KNOWN_SERIES_MS) {
+    if (tenant->deferred != NULL) { /* A late sample stays as the newest one of its series. */
+        known->ref_end = 0;
+    } else if (known->ref_end == 0 || now_ms - known->noted_ms >= KNOWN_SERIES_MS) {
         known->ref_end = ref_end;
         known->since_ms = flushed_before_ms;
         known->noted_ms = now_ms;
@@ -429,6 +431,9 @@ static enum tide_err prepare(struct comparing *c)
         return TIDE_ERR_NO_MEMORY;
     if (c->tenant != NULL) {
         pthread_mutex_lock(&c->tenant->known.lock);
+        if (c->tenant->known.surprises != c->request->surprises)
+            c->tenant->known.ref_end = 0;
+        c->tenant->known.surprises = c->request->surprises;
         c->known_ref_end = c->tenant->known.ref_end;
         c->known_since_ms = c->tenant->known.since_ms;
         pthread_mutex_unlock(&c->tenant->known.lock);

@@ -115,6 +115,7 @@ struct known_series {
     pthread_mutex_t lock; /* No other lock is taken under it. */
     uint32_t ref_end;     /* The series with a lower reference have been in the head... */
     int64_t since_ms;     /* ...since before any of their samples from this time on was flushed. */
+    uint32_t surprises;   /* Those of the last comparison. */
     int64_t noted_ms;     /* When these were set, by tide_clock_mono_ms(). */
 };
 

@@ -187,16 +187,26 @@ static enum tide_err replace_in_head(struct applier *applier, const struct tenan
                                      const struct tide_push *push, const uint32_t *refs,
                                      const uint32_t *histogram_refs, int64_t begin_ms)
 {
+    /* A replayed sample passes its revision on to an equal one, since an older value may follow. */
+    const uint32_t *equal = (const void *)applier->duplicate_indexes.ptr;
+    const size_t equal_count = applier->is_replayed && has_revisions(push)
+                                   ? applier->duplicate_indexes.len / sizeof(*equal)
+                                   : 0;
     struct change *changes;
     size_t count;
     enum tide_err err = TIDE_OK;
 
-    if (applier->rejects.count == 0)
+    if (applier->rejects.count + equal_count == 0)
         return TIDE_OK;
-    changes = tide_mem_array(applier->rejects.count, sizeof(*changes));
+    changes = tide_mem_array(applier->rejects.count + equal_count, sizeof(*changes));
     if (changes == NULL)
         return TIDE_ERR_NO_MEMORY;
     count = take_changes(applier, push, refs, histogram_refs, begin_ms, changes);
+    tide_metric_add(&replaced_samples, (int64_t)count);
+    for (const uint32_t *at = equal; at < equal + equal_count; at++)
+        changes[count++] = (struct change){
+            *at < push->sample_count ? refs[*at] : histogram_refs[*at - push->sample_count], *at,
+            time_of(push, *at)};
     qsort(changes, count, sizeof(*changes), compare_changes);
     for (size_t i = 0, end; i < count && err == TIDE_OK; i = end) {
         for (end = i + 1; end < count && changes[end].ref == changes[i].ref;)
@@ -204,7 +214,6 @@ static enum tide_err replace_in_head(struct applier *applier, const struct tenan
         err = change_series(tenant->head, applier, changes + i, end - i);
     }
     tide_mem_free(changes);
-    tide_metric_add(&replaced_samples, (int64_t)count);
     return err == TIDE_OK && count > 0 ? tide_head_repack(tenant->head) : err;
 }
 

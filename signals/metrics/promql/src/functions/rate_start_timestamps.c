@@ -7,8 +7,8 @@ bool tide__start_overlaps(const struct tide__range_args *args, uint32_t i)
 {
     int64_t start_ms = args->starts_ms[i];
 
-    return start_ms != 0 && start_ms < args->windows->times_ms[i - 1] &&
-           start_ms != args->starts_ms[i - 1];
+    return start_ms != 0 && !tide_start_is_reserved(start_ms) &&
+           start_ms < args->windows->times_ms[i - 1] && start_ms != args->starts_ms[i - 1];
 }
 
 void tide__warn_start_overlap(const struct tide__range_args *args)

@@ -12,7 +12,10 @@ struct tide_comparison {
     struct tide_slice push; /* It has been checked. */
     uint32_t shard;
     int64_t flushed_before_ms; /* No block of the shard has an item from this time on. */
-    bool is_replayed;          /* It comes from the WAL archive. */
+    /* If this has changed, blocks may have items that have never been in the heads of this leader.
+     */
+    uint32_t surprises;
+    bool is_replayed; /* It comes from the WAL archive. */
     struct tide_arena *arena;
 
     /* `compare` sets these. */
