@@ -11,9 +11,12 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <resolv.h>
+#include <stdio.h>
 
 /* A DNS message has at most this many bytes. */
 #define RESPONSE_BYTES_MAX 65535u
+/* The size of a response by UDP that a question offers to take. It is that of Prometheus. */
+#define EDNS_BYTES 4096
 /* The timeout in seconds and the number of attempts. Both are low, so that a process can stop soon
  * even if no DNS server responds. */
 #define TRY_S 1
@@ -106,54 +109,119 @@ enum tide_err tide__dns_read(struct tide__provider *p, struct tide_slice respons
     return ok ? TIDE_OK : tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "malformed DNS response");
 }
 
-static bool is_absent(int why)
+/* The questions for one name. */
+struct lookup {
+    struct __res_state state;
+    const char *name;
+    int type;
+    uint8_t *response;
+    int len;         /* That of a response with records. 0: there is none yet. */
+    bool has_failed; /* It is not known whether one of the names has records. */
+    bool is_silent;  /* No server has responded to one of the questions. */
+};
+
+/* Sends a question, and returns the length of the response, or -1. Without EDNS (RFC 6891), Consul
+ * sends three records and no sign that there are more. The resolver's own EDNS offers only 1,200
+ * bytes, and so would still get fewer records than Prometheus. */
+static int exchange(struct lookup *l, const char *name)
 {
-    return why == HOST_NOT_FOUND || why == NO_DATA;
+    static const uint8_t option[11] = {0, 0, ns_t_opt, EDNS_BYTES >> 8, EDNS_BYTES & 0xff};
+    uint8_t query[NS_PACKETSZ + sizeof(option)];
+    const int query_len = res_nmkquery(&l->state, ns_o_query, name, ns_c_in, l->type, NULL, 0, NULL,
+                                       query, NS_PACKETSZ);
+    HEADER header = {0};
+    int len;
+
+    if (query_len < 0)
+        return -1;
+    memcpy(query + query_len, option, sizeof(option));
+    query[NS_HFIXEDSZ - 1] = 1; /* The number of additional records. */
+    memset(l->response, 0, NS_HFIXEDSZ);
+    len = res_nsend(&l->state, query, query_len + (int)sizeof(option), l->response,
+                    (int)RESPONSE_BYTES_MAX);
+    memcpy(&header, l->response, sizeof(header));
+    l->is_silent |= len < 0 && !header.qr;
+    if (!header.qr || (header.rcode != ns_r_formerr && header.rcode != ns_r_notimpl))
+        return len;
+    query[NS_HFIXEDSZ - 1] = 0; /* This server does not know EDNS. */
+    return res_nsend(&l->state, query, query_len, l->response, (int)RESPONSE_BYTES_MAX);
 }
 
-/* Works like res_nsearch(). That may report a name as absent although the server has not answered
- * for one of the search domains, so each of them is asked again in this case. */
-static int search(struct __res_state *state, const char *name, int type, uint8_t *response)
+/* Asks for the name in a domain, or for the name itself if that is NULL, unless it has been found.
+ */
+static void ask(struct lookup *l, const char *domain)
 {
-    int len = res_nsearch(state, name, ns_c_in, type, response, (int)RESPONSE_BYTES_MAX);
+    char name[NS_MAXDNAME];
+    uint8_t packed[NS_MAXCDNAME];
+    HEADER header;
+    int len;
 
-    if (tide_slice_ends(tide_slice_str(name), TIDE_SLICE(".")))
-        return len;
-    for (char **domain = state->dnsrch; len < 0 && is_absent(state->res_h_errno); domain++) {
-        if (*domain != NULL && (*domain)[0] == '.') /* The root. */
-            continue;
-        /* The list ends with NULL, which stands for the name itself. */
-        len = res_nquerydomain(state, name, *domain, ns_c_in, type, response,
-                               (int)RESPONSE_BYTES_MAX);
-        if (*domain == NULL)
-            break;
+    if (l->len > 0)
+        return;
+    len = snprintf(name, sizeof(name), "%s%s%s", l->name, domain != NULL ? "." : "",
+                   domain != NULL ? domain : "");
+    if (len >= (int)sizeof(name) || ns_name_pton(name, packed, sizeof(packed)) < 0) {
+        l->has_failed |= domain == NULL; /* In a domain, a name that is too long just is not. */
+        return;
     }
-    return len;
+    len = exchange(l, name);
+    memcpy(&header, l->response, sizeof(header));
+    if (len < NS_HFIXEDSZ || (header.rcode != ns_r_noerror && header.rcode != ns_r_nxdomain))
+        l->has_failed = true;
+    else if (header.rcode == ns_r_noerror && header.ancount != 0)
+        l->len = len;
+}
+
+/* Tries the search domains in the order of resolv.conf(5). */
+static void search(struct lookup *l)
+{
+    const bool is_absolute = tide_slice_ends(tide_slice_str(l->name), TIDE_SLICE("."));
+    unsigned dots = 0;
+    size_t count = 0;
+
+    for (const char *at = l->name; *at != '\0'; at++)
+        dots += *at == '.';
+    if (is_absolute || dots >= l->state.ndots)
+        ask(l, NULL);
+    if (is_absolute)
+        return;
+    for (; count < MAXDNSRCH && l->state.dnsrch[count] != NULL && !l->is_silent; count++)
+        if (l->state.dnsrch[count][0] != '.') /* The root is the name itself. */
+            ask(l, l->state.dnsrch[count]);
+    if (dots < l->state.ndots)
+        ask(l, NULL);
+    /* The state shows only the first domains, but the resolver knows all. */
+    if (l->len == 0 && !l->has_failed && count == MAXDNSRCH) {
+        l->state.options |= RES_USE_EDNS0;
+        l->len =
+            res_nsearch(&l->state, l->name, ns_c_in, l->type, l->response, (int)RESPONSE_BYTES_MAX);
+        l->has_failed =
+            l->len < 0 && l->state.res_h_errno != HOST_NOT_FOUND && l->state.res_h_errno != NO_DATA;
+    }
 }
 
 enum tide_err tide__dns_refresh(struct tide__provider *p, struct tide_diag *diag)
 {
-    const char *name =
-        tide_arena_printf(p->labels.arena, "%.*s", TIDE_SLICE_ARGS(p->spec.location));
-    uint8_t *response = tide_arena_alloc(p->labels.arena, RESPONSE_BYTES_MAX);
-    struct __res_state state = {0};
+    struct lookup l = {
+        .name = tide_arena_printf(p->labels.arena, "%.*s", TIDE_SLICE_ARGS(p->spec.location)),
+        .type = type_of(&p->spec)->code,
+        .response = tide_arena_new_array(p->labels.arena, RESPONSE_BYTES_MAX, 1)};
     enum tide_err err = TIDE_OK;
-    int len, why;
 
-    if (name == NULL || response == NULL)
+    if (l.name == NULL || l.response == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (res_ninit(&state) != 0)
+    if (res_ninit(&l.state) != 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "cannot read /etc/resolv.conf");
-    state.retrans = TRY_S;
-    state.retry = TRIES;
-    len = search(&state, name, type_of(&p->spec)->code, response);
-    why = state.res_h_errno;
-    res_nclose(&state);
-    if (len >= 0)
-        err = tide__dns_read(p, (struct tide_slice){response, (size_t)len}, diag);
-    else if (!is_absent(why))
+    l.state.retrans = TRY_S;
+    l.state.retry = TRIES;
+    search(&l);
+    res_nclose(&l.state);
+    if (l.len > 0)
+        err = tide__dns_read(p, (struct tide_slice){l.response, (size_t)l.len}, diag);
+    else if (l.has_failed)
         err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "cannot look up the name: %s",
-                            hstrerror(why));
+                            l.is_silent ? "no name server responds"
+                                        : "it is invalid, or the name server has failed");
     return err == TIDE_OK ? tide__provider_put(p, p->spec.location) : err;
 }
 

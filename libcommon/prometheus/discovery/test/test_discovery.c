@@ -53,6 +53,9 @@ static const struct example {
     {"kubernetes_endpointslice",
      {K8S "endpointslice_endpoint_zone", K8S "service_name", K8S "pod_name"},
      "[fd00::1]:8080 west web a\n"},
+    {"kubernetes_dual_stack",
+     {K8S "service_name", K8S "service_primary_ip_family"},
+     "[fd00::1]:80 web -\n"},
 };
 #define EXAMPLE_COUNT (sizeof(examples) / sizeof(examples[0]))
 

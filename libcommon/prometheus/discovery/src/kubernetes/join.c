@@ -128,6 +128,19 @@ static enum tide_err visit_other_ports(const struct join *j, const struct backen
     return pod.failed ? TIDE_ERR_NO_MEMORY : err;
 }
 
+/* Returns whether the object is a slice with the second addresses of a service's pods, which would
+ * be scraped twice. Removes the label that tells. */
+static bool take_is_secondary(struct join *j)
+{
+    const struct tide_slice primary = label(&j->common, PRIMARY_FAMILY);
+    const struct tide_slice family = label(&j->common, META "endpointslice_address_type");
+
+    if (primary.len == 0)
+        return false;
+    tide_label_builder_set(&j->common, TIDE_SLICE(PRIMARY_FAMILY), TIDE_SLICE(""));
+    return family.len > 0 && !tide_slice_eq(family, primary);
+}
+
 enum tide_err tide__kubernetes_visit(const struct tide__visit *v, struct tide_slice packed)
 {
     struct join j = {.v = v,
@@ -142,6 +155,8 @@ enum tide_err tide__kubernetes_visit(const struct tide__visit *v, struct tide_sl
     j.namespace = label(&j.common, META "namespace");
     attach(&j, TIDE__NAMESPACES, j.namespace, &j.common);
     attach(&j, TIDE__SERVICES, label(&j.common, j.resource->service_label), &j.common);
+    if (take_is_secondary(&j))
+        return j.common.failed ? TIDE_ERR_NO_MEMORY : err;
     /* A selector of nodes also selects their pods. */
     if (node.len > 0 && attach(&j, TIDE__NODES, node, &j.common).failed && nodes != NULL &&
         tide__has_selectors(&nodes->spec))

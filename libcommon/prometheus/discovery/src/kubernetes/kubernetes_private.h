@@ -7,6 +7,8 @@
 #include "provider_private.h"
 
 #define META "__meta_kubernetes_"
+/* The first IP family of a service that may have two. It is only for join.c: no target gets it. */
+#define PRIMARY_FAMILY META "service_primary_ip_family"
 
 struct tide__resource {
     const char *role;

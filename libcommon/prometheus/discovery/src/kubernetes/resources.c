@@ -103,8 +103,13 @@ static void convert_service(struct tide__provider *p, const struct tide_json_val
                             namespace = TEXT(service, "metadata.namespace");
     const struct tide_slice host = TIDE_LABEL_PRINTF(
         &p->labels, "%.*s.%.*s.svc", TIDE_SLICE_ARGS(name), TIDE_SLICE_ARGS(namespace));
+    const struct tide_json_value *families =
+        tide__json_at(service, "spec.ipFamilies", TIDE_JSON_ARRAY);
     struct tide_buf ips = {0};
 
+    if (families->span > 1 &&
+        tide_slice_ends(TEXT(service, "spec.ipFamilyPolicy"), TIDE_SLICE("DualStack")))
+        tide__json_label(&p->labels, PRIMARY_FAMILY, families + 1, "");
     tide__provider_end_labels(p);
     EACH_AT (ingress, service, "status.loadBalancer.ingress") {
         if (ips.len > 0 && TEXT(ingress, "ip").len > 0)

@@ -24,6 +24,8 @@
 
 #define ACCOUNT "/var/run/secrets/kubernetes.io/serviceaccount/"
 #define PAGE_OBJECTS 250
+/* A later page of a list is asked for again for this long. Its token is valid for five minutes. */
+#define PAGE_RETRY_MS 60000
 /* The server ends each watch after this time. One that lasts longer has lost its connection. */
 #define WATCH_S 60
 #define WATCH_TIMEOUT_MS ((WATCH_S + 15) * INT64_C(1000))
@@ -153,7 +155,12 @@ static enum tide_err list_page(struct watch *w, struct tide_slice token,
 
     add_parameter(w, "continue", token);
     tide_buf_printf(&w->url, "timeoutSeconds=%d&limit=%d", WATCH_S, PAGE_OBJECTS);
-    err = get(w, (struct tide_http_client_request){.into = &w->body}, diag);
+    /* A server that sheds some requests would never let a long list end that begins anew each time.
+     * The first page has nothing to lose, so its failure is reported at once. */
+    err = get(w,
+              (struct tide_http_client_request){.into = &w->body,
+                                                .retry_for_ms = token.len > 0 ? PAGE_RETRY_MS : 0},
+              diag);
     if (err == TIDE_OK)
         err = tide_json_read(w->reader, tide_buf_view(&w->body), page, diag);
     if (err != TIDE_OK)
