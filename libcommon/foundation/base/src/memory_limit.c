@@ -2,6 +2,8 @@
  * /proc/self/mountinfo says where groups are mounted. In a container, the mount may begin at the
  * container's own group. Source: cgroups(7), proc(5), Documentation/admin-guide/cgroup-v2.rst of
  * Linux. */
+#define _GNU_SOURCE /* sched_getaffinity() */
+
 #include "tide/base/memory_limit.h"
 
 #include "tide/base/file.h"
@@ -10,6 +12,7 @@
 #include "tide/base/text.h"
 
 #include <fcntl.h>
+#include <sched.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <sys/resource.h>
@@ -109,9 +112,10 @@ static uint64_t memory_v1(const char *folder)
     return number_in(folder, "memory.limit_in_bytes", 0);
 }
 
+/* Above memory.high, the kernel slows a process down so much that it is a limit, too. */
 static uint64_t memory_v2(const char *folder)
 {
-    return number_in(folder, "memory.max", 0);
+    return tide_min_u64(number_in(folder, "memory.max", 0), number_in(folder, "memory.high", 0));
 }
 
 static uint64_t cores_of(uint64_t quota_us, uint64_t period_us)
@@ -259,7 +263,11 @@ struct tide_memory_use tide_memory_use(void)
 
 uint32_t tide_cpu_count(void)
 {
-    const long online = sysconf(_SC_NPROCESSORS_ONLN);
+    cpu_set_t allowed;
+    /* The call fails on a machine with more cores than the set has room for. */
+    const long cores = sched_getaffinity(0, sizeof(allowed), &allowed) == 0
+                           ? CPU_COUNT(&allowed)
+                           : sysconf(_SC_NPROCESSORS_ONLN);
 
-    return online < 1 ? 1 : (uint32_t)tide_min_u64((uint64_t)online, tide_cpu_quota(""));
+    return cores < 1 ? 1 : (uint32_t)tide_min_u64((uint64_t)cores, tide_cpu_quota(""));
 }

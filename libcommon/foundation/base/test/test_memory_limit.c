@@ -1,5 +1,7 @@
 /* The limit is the least of our control group and those above it, of either version, wherever they
  * are mounted. Each test is a small /proc and /sys in a folder of its own. */
+#define _GNU_SOURCE /* sched_setaffinity() */
+
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,6 +12,7 @@
 #include "tide/base/file.h"
 #include "tide/base/memory_limit.h"
 
+#include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -98,6 +101,30 @@ static void test_memory_limit__is_that_of_a_group_above_when_it_is_less(void **s
                      50 * MIB);
 }
 
+static void test_memory_limit__is_the_lower_of_high_and_max(void **state)
+{
+    (void)state;
+    assert_int_equal(LIMIT_WITH(MOUNT_V2, {"/proc/self/cgroup", "0::/a\n"},
+                                {"/sys/fs/cgroup/a/memory.max", "max\n"},
+                                {"/sys/fs/cgroup/a/memory.high", "52428800\n"}),
+                     50 * MIB);
+}
+
+static void test_memory_limit__counts_only_the_cores_that_we_may_use(void **state)
+{
+    cpu_set_t before, one;
+    uint32_t count;
+
+    (void)state;
+    assert_int_equal(sched_getaffinity(0, sizeof(before), &before), 0);
+    CPU_ZERO(&one);
+    CPU_SET((size_t)sched_getcpu(), &one);
+    assert_int_equal(sched_setaffinity(0, sizeof(one), &one), 0);
+    count = tide_cpu_count();
+    assert_int_equal(sched_setaffinity(0, sizeof(before), &before), 0);
+    assert_int_equal(count, 1);
+}
+
 static void test_memory_limit__knows_version_1(void **state)
 {
     (void)state;
@@ -171,6 +198,8 @@ int main(void)
         cmocka_unit_test(test_memory_limit__is_the_machines_without_groups),
         cmocka_unit_test(test_memory_limit__is_that_of_our_group),
         cmocka_unit_test(test_memory_limit__is_that_of_a_group_above_when_it_is_less),
+        cmocka_unit_test(test_memory_limit__is_the_lower_of_high_and_max),
+        cmocka_unit_test(test_memory_limit__counts_only_the_cores_that_we_may_use),
         cmocka_unit_test(test_memory_limit__knows_version_1),
         cmocka_unit_test(test_memory_limit__knows_a_mount_that_begins_at_our_group),
         cmocka_unit_test(test_memory_limit__knows_the_cpu_quota),

@@ -6,6 +6,7 @@
 #include "tide/base/knobs.h"
 #include "tide/base/memory_limit.h"
 
+#include <sched.h>
 #include <signal.h>
 #include <sys/random.h>
 #include <sys/resource.h>
@@ -276,6 +277,16 @@ static long sim_sysconf(int name)
     }
 }
 REPLACE(sysconf);
+
+static int sim_sched_getaffinity(pid_t pid, size_t bytes, cpu_set_t *out)
+{
+    (void)pid;
+    CPU_ZERO_S(bytes, out);
+    for (size_t core = 0; core < CORES; core++)
+        CPU_SET_S(core, bytes, out);
+    return 0;
+}
+REPLACE(sched_getaffinity);
 
 static int sim_getrlimit(__rlimit_resource_t resource, struct rlimit *out)
 {
