@@ -173,6 +173,20 @@ static bool is_signed(const struct tide__keys *keys, const struct token *token)
     return false;
 }
 
+/* Returns the algorithm of a token if it is a standard one that no key of ours has, or NULL. Other
+ * names are not repeated, because anybody can choose them. */
+static const char *unsupported_algorithm(const struct token *token)
+{
+    static const char *const names[] = {"HS384", "HS512", "RS384", "RS512",  "PS256",   "PS384",
+                                        "PS512", "ES384", "ES512", "ES256K", "Ed25519", "Ed448"};
+    const char *algorithm = json_string_value(json_object_get(token->header, "alg"));
+
+    for (size_t i = 0; algorithm != NULL && i < sizeof(names) / sizeof(names[0]); i++)
+        if (strcmp(algorithm, names[i]) == 0)
+            return names[i];
+    return NULL;
+}
+
 /* ---- Claims ---- */
 
 static struct tide_slice text_of(const json_t *value)
@@ -441,6 +455,11 @@ static enum tide_err check(const struct tide__issuer *issuers, size_t count,
         return add_further_groups(&issuers[i + 1], count - i - 1, token, arena, now_s,
                                   &out->identity, diag);
     }
+    if (unsupported_algorithm(token) != NULL)
+        return tide_diag_err(diag, TIDE_ERR_DENIED,
+                             "the token is not accepted: its algorithm %s is not supported, only "
+                             "RS256, ES256, EdDSA and HS256 are",
+                             unsupported_algorithm(token));
     if (lacks_keys)
         return tide_diag_err(
             diag, TIDE_ERR_UNAVAILABLE,

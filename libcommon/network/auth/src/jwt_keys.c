@@ -1,6 +1,8 @@
 /* Keys that check signed tokens. Sources: RFC 7517 (JSON Web Key), RFC 7518 section 6, RFC 8037. */
 #include "auth_private.h"
 
+#include "tide/base/log.h"
+
 #include <jansson.h>
 #include <openssl/core_names.h>
 #include <openssl/err.h>
@@ -41,12 +43,11 @@ static bool member(const json_t *jwk, const char *name, struct tide_arena *arena
                    struct tide_slice *out)
 {
     const json_t *value = json_object_get(jwk, name);
+    struct tide_slice text = {(const uint8_t *)json_string_value(value), json_string_length(value)};
 
-    return json_is_string(value) &&
-           tide__base64url((struct tide_slice){(const uint8_t *)json_string_value(value),
-                                               json_string_length(value)},
-                           arena, out) &&
-           out->len > 0;
+    while (text.len > 0 && text.ptr[text.len - 1] == '=') /* Some providers pad it. */
+        text.len--;
+    return text.len > 0 && tide__base64url(text, arena, out);
 }
 
 /* Makes a public key from its parameters. */
@@ -122,16 +123,16 @@ static bool is(const json_t *jwk, const char *name, const char *value)
     return text != NULL && strcmp(text, value) == 0;
 }
 
-/* Adds a key of a set. Keys of other kinds are passed over: a set may have them for others. */
-static enum tide_err add_jwk(const json_t *jwk, size_t i, struct tide_arena *arena,
-                             struct tide__keys *out, struct tide_diag *diag)
+/* Adds a key of a set. Keys of other kinds are passed over: a set may have them for others. Returns
+ * false if it is of a kind that we know, but cannot be read. */
+static bool add_jwk(const json_t *jwk, struct tide_arena *arena, struct tide__keys *out)
 {
     struct tide__key *key = &out->list[out->count];
     const char *id = json_string_value(json_object_get(jwk, "kid"));
     bool good;
 
     if (is(jwk, "use", "enc"))
-        return TIDE_OK;
+        return true;
     if (is(jwk, "kty", "RSA"))
         key->public_key = rsa_key(jwk, arena);
     else if (is(jwk, "kty", "EC") && is(jwk, "crv", "P-256"))
@@ -139,17 +140,19 @@ static enum tide_err add_jwk(const json_t *jwk, size_t i, struct tide_arena *are
     else if (is(jwk, "kty", "OKP") && is(jwk, "crv", "Ed25519"))
         key->public_key = ed25519_key(jwk, arena);
     else if (!is(jwk, "kty", "oct"))
-        return TIDE_OK;
+        return true;
     good = is(jwk, "kty", "oct")
                ? member(jwk, "k", arena, &key->secret) && key->secret.len >= SECRET_BYTES_MIN
                : key->public_key != NULL;
     ERR_clear_error();
-    if (!good)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "key %zu of the set cannot be used", i);
+    if (!good) {
+        *key = (struct tide__key){0};
+        return false;
+    }
     if (id != NULL)
         key->id = tide_arena_copy(arena, tide_slice_str(id));
     out->count++;
-    return TIDE_OK;
+    return true;
 }
 
 static enum tide_err read_set(const json_t *root, struct tide_arena *arena, struct tide__keys *out,
@@ -157,7 +160,7 @@ static enum tide_err read_set(const json_t *root, struct tide_arena *arena, stru
 {
     const json_t *keys = json_object_get(root, "keys");
     const size_t count = json_array_size(keys);
-    enum tide_err err = TIDE_OK;
+    size_t unreadable = SIZE_MAX;
 
     if (!json_is_array(keys) || count > KEYS_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
@@ -166,9 +169,18 @@ static enum tide_err read_set(const json_t *root, struct tide_arena *arena, stru
     out->list = tide_arena_new_array(arena, count + 1, sizeof(*out->list));
     if (out->list == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < count && err == TIDE_OK; i++)
-        err = add_jwk(json_array_get(keys, i), i, arena, out, diag);
-    return err;
+    for (size_t i = 0; i < count; i++)
+        if (!add_jwk(json_array_get(keys, i), arena, out) && unreadable == SIZE_MAX)
+            unreadable = i;
+    if (unreadable == SIZE_MAX)
+        return TIDE_OK;
+    if (out->count == 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "key %zu of the set cannot be used",
+                             unreadable);
+    /* One such key must not lock out the users of the others (RFC 7517, section 5). */
+    tide_log(TIDE_LOG_WARN, "auth", "a key of a JWK set cannot be used; using the others",
+             "index=%zu", unreadable);
+    return TIDE_OK;
 }
 
 static enum tide_err read_pem(struct tide_slice text, struct tide_arena *arena,

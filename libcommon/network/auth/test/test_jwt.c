@@ -261,6 +261,26 @@ static void test_jwt__checks_claims(void **state)
     assert_int_equal(verdict.valid_s, 3600);
 }
 
+static void test_jwt__names_an_unsupported_algorithm(void **state)
+{
+    (void)state;
+    expect_denied(token("{\"alg\":\"PS256\"}", GOOD, rsa), "algorithm PS256 is not supported");
+    expect_denied(token("{\"alg\":\"ES384\"}", GOOD, ec), "algorithm ES384 is not supported");
+}
+
+static void test_keys__skips_an_unreadable_key_and_reads_a_padded_one(void **state)
+{
+    const struct tide_slice set =
+        TIDE_SLICE("{\"keys\":[{\"kty\":\"RSA\",\"n\":\"?\"},{\"kty\":\"oct\",\"k\":\"c2hvcnQ\"},"
+                   "{\"kty\":\"oct\",\"k\":\"MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=\"}]}");
+
+    (void)state;
+    tide__keys_deinit(&issuer.keys);
+    assert_int_equal(tide__keys_read(set, arena, &issuer.keys, &diag), TIDE_OK);
+    assert_int_equal(issuer.keys.count, 1);
+    assert_int_equal(check(token("{\"alg\":\"HS256\"}", GOOD, NULL)), TIDE_OK);
+}
+
 static void test_keys__reads_pem_and_refuses_others(void **state)
 {
     static const char *const wrong[] = {
@@ -302,6 +322,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_jwt__checks_each_algorithm, setup, teardown),
         cmocka_unit_test_setup_teardown(test_jwt__takes_no_other_signature, setup, teardown),
         cmocka_unit_test_setup_teardown(test_jwt__checks_claims, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_jwt__names_an_unsupported_algorithm, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_keys__skips_an_unreadable_key_and_reads_a_padded_one,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(test_keys__reads_pem_and_refuses_others, setup, teardown),
     };
 
