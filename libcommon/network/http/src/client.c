@@ -101,6 +101,7 @@ static int on_request(void *context, char *peer_ip, char *local_ip, int peer_por
 
     (void)peer_ip, (void)local_ip, (void)peer_port, (void)local_port;
     a->request_count += a->request == a->original;
+    a->active_ms = tide_clock_mono_ms();
     return CURL_PREREQFUNC_OK;
 }
 
@@ -110,6 +111,7 @@ static size_t on_header(char *line, size_t size, size_t count, void *context)
     struct tide__attempt *a = context;
 
     (void)line;
+    a->active_ms = tide_clock_mono_ms();
     a->header_bytes += size * count;
     if (a->header_bytes <= HEADER_BYTES_MAX)
         return size * count;
@@ -146,6 +148,21 @@ static size_t on_download(char *bytes, size_t size, size_t count, void *context)
     return a->err == TIDE_OK ? part.len : CURL_WRITEFUNC_ERROR;
 }
 
+/* curl's own limit is a least speed. But a server that is busy may show life with one byte every
+ * few seconds. */
+static void check_idle(struct tide__attempt *a, bool has_transferred)
+{
+    const int64_t now_ms = tide_clock_mono_ms(), limit_ms = a->request->idle_timeout_ms;
+
+    if (has_transferred)
+        a->active_ms = now_ms;
+    if (a->err != TIDE_OK || limit_ms <= 0 || a->active_ms == 0 || now_ms - a->active_ms < limit_ms)
+        return;
+    a->err = tide_diag_err(a->diag, TIDE_ERR_UNAVAILABLE, "no byte was transferred for %.0f s",
+                           (double)limit_ms / 1000);
+    a->is_transport_error = true;
+}
+
 static int on_progress(void *context, curl_off_t download_total, curl_off_t downloaded,
                        curl_off_t upload_total, curl_off_t uploaded)
 {
@@ -155,8 +172,9 @@ static int on_progress(void *context, curl_off_t download_total, curl_off_t down
 
     (void)download_total;
     (void)upload_total;
+    check_idle(a, downloaded + uploaded > a->transferred);
     a->transferred = downloaded + uploaded;
-    if (a->err == TIDE_OK)
+    if (a->err == TIDE_OK && a->request->check != NULL)
         a->err = a->request->check(a->request->context, has_progressed);
     if (a->err == TIDE_ERR_CANCELED) /* Otherwise curl would wait for a DNS lookup to end. */
         curl_easy_setopt(a->client->curl, CURLOPT_QUICK_EXIT, 1L);
@@ -321,8 +339,6 @@ static void set_connection(struct tide__attempt *a, const struct tide_http_clien
     SET(a, CURLOPT_NOSIGNAL, 1L);
     SET(a, CURLOPT_TIMEOUT_MS, (long)timeout_ms_of(a));
     SET(a, CURLOPT_CONNECTTIMEOUT_MS, (long)request->connect_timeout_ms);
-    SET(a, CURLOPT_LOW_SPEED_LIMIT, (long)(request->idle_timeout_ms > 0));
-    SET(a, CURLOPT_LOW_SPEED_TIME, (long)((request->idle_timeout_ms + 999) / 1000));
     if (request->unix_socket.len > 0)
         SET(a, CURLOPT_UNIX_SOCKET_PATH, terminated(a, request->unix_socket));
     if (c->disable_http2)
@@ -367,6 +383,7 @@ static enum tide__step prepare(struct tide__attempt *a,
     a->headers = NULL;
     a->uploaded = 0;
     a->transferred = 0;
+    a->active_ms = 0;
     a->received_bytes = 0;
     a->header_bytes = 0;
     for (size_t i = request->header_count; i-- > 0;)
@@ -393,7 +410,7 @@ static enum tide__step prepare(struct tide__attempt *a,
     SET(a, CURLOPT_HEADERDATA, a);
     SET(a, CURLOPT_XFERINFOFUNCTION, on_progress);
     SET(a, CURLOPT_XFERINFODATA, a);
-    SET(a, CURLOPT_NOPROGRESS, (long)(request->check == NULL));
+    SET(a, CURLOPT_NOPROGRESS, (long)(request->check == NULL && request->idle_timeout_ms <= 0));
     return a->err == TIDE_OK ? TIDE__STEP_TRANSFER : TIDE__STEP_END;
 }
 
@@ -577,7 +594,9 @@ static enum tide_err send_once(struct tide_http_client *client,
         if (next == TIDE__STEP_TRANSFER) {
             const CURLcode code = curl_easy_perform(client->curl);
 
-            tide__close_if_silent(client->curl, code);
+            /* So far only check_idle() can have seen an error of the connection. */
+            tide__close_if_silent(client->curl,
+                                  a.is_transport_error ? CURLE_OPERATION_TIMEDOUT : code);
             next = tide__attempt_next(&a, code);
         } else {
             tide_clock_sleep_ms(TIDE__WAIT_MS);

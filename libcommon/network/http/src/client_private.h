@@ -39,6 +39,7 @@ struct tide__attempt {
     struct curl_slist *headers;                     /* Its nodes are in the arena. */
     size_t uploaded;                                /* Position in the request's body. */
     curl_off_t transferred; /* Bytes in both directions at the last progress report. */
+    int64_t active_ms;      /* When the last byte was transferred. 0: it is still connecting. */
     uint64_t received_bytes, header_bytes;
 };
 
