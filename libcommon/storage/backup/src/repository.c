@@ -225,11 +225,20 @@ static enum tide_err put_bytes(const struct tide_repository *repository, const c
     return err;
 }
 
-/* Each backup writes the marker again, so that it outlasts all blocks under a lifecycle rule. */
+/* Each backup writes the marker again, so that it outlasts all blocks under a lifecycle rule. A
+ * bucket with a retention policy refuses to replace it, and then the old one serves. */
 static enum tide_err write_marker(const struct tide_repository *repository, struct tide_diag *diag)
 {
-    return put_bytes(repository, TIDE_OBJECTS_REPOSITORY,
-                     TIDE_SLICE("This store holds backups. They are in store/manifests.\n"), diag);
+    const bool exists =
+        tide_repository_find(repository, TIDE_SLICE(TIDE_OBJECTS_REPOSITORY)) != NULL;
+    struct tide_diag why = {""};
+    const enum tide_err err =
+        put_bytes(repository, TIDE_OBJECTS_REPOSITORY,
+                  TIDE_SLICE("This store holds backups. They are in store/manifests.\n"), &why);
+
+    if (err == TIDE_OK || (err == TIDE_ERR_IO && exists))
+        return TIDE_OK;
+    return tide_diag_err(diag, err, "%s", why.text);
 }
 
 static enum tide_err lock(struct tide_repository *repository, struct tide_diag *diag)
