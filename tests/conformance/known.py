@@ -1,6 +1,6 @@
 """Known differences between Tidemark and Prometheus with their reasons. This list should stay short.
 
-Tidemark implements the language of Prometheus 3.16. The Prometheus that it is compared with is version 3.5 or newer, so
+Tidemark implements the language of Prometheus 3.17. The Prometheus that it is compared with is version 3.5 or newer, so
 it may lack some features."""
 import copy
 import math
@@ -9,6 +9,7 @@ import re
 import buckets
 import rewrite
 from compare import Comparison, Difference, float_equal
+from grammar import DATE_FUNCTIONS
 
 NOT_PARSED = re.compile(
     r'parse error: (unknown function with name|unexpected identifier|unexpected "\("|'
@@ -36,6 +37,22 @@ NEWER_WARNINGS = ("sort is ineffective for range queries", "conflicting counter 
 def newer_warning(query, ours, theirs, difference):
     return difference.kind == "warnings only from Tidemark" and all(
         any(newer in text for newer in NEWER_WARNINGS) for text in ours["warnings"]
+    )
+
+
+def false_conflict(query, ours, theirs, difference):
+    return (
+        difference.kind == "warnings only from Prometheus"
+        and re.search(r"\b(histogram_(count|sum|avg)|timestamp|absent)\s*\(", query)
+        and all(re.search("conflicting counter resets during histogram (add|sub)", w) for w in theirs["warnings"])
+    )
+
+
+def extreme_of_nan(query, ours, theirs, difference):
+    return (
+        difference.kind == "values"
+        and re.search(r"\b(min|max)_of\s*\([^()]*\bNaN\b", query)
+        and math.isnan(two_values(difference)[1])
     )
 
 
@@ -343,6 +360,12 @@ def info(query, ours, theirs, difference, asked):
     return other != query and equal(query, nameless(ours), nameless(asked.theirs(other)))
 
 
+def date_before_1970(query, ours, theirs, difference, asked):
+    """There is no difference if Prometheus gets times that are rounded down."""
+    other = rewrite.replaced(query, DATE_FUNCTIONS, lambda name, args: any(args) and "%s(floor(%s))" % (name, args[0]))
+    return other != query and equal(query, ours, asked.theirs(other))
+
+
 def deviation_of_nan(query, ours, theirs, difference, asked):
     """Each mad_over_time() in the query equals that of Prometheus, except for windows whose sum is NaN."""
     calls = [
@@ -514,6 +537,8 @@ RULES = (
     ("newer than 3.5: what a comparison filters away has been matched", filtered_matches),
     ("newer than 3.5: label_replace, label_join and names that go merge series of disjoint steps", merged_labels),
     ("newer than 3.5: a letter behind a blank in brackets is no colon", colon),
+    ("changed in 3.17: totals of a sum of histograms do not warn of conflicting resets (#20099)", false_conflict),
+    ("changed in 3.17: min_of and max_of ignore one NaN (#20265)", extreme_of_nan),
     ("Prometheus: no info about the bounds in a group that also has floats", bounds_of_mixed_group),
     ("sort_by_label: Prometheus has no order among these values", label_order),
     ("last bits amplified: variance of large numbers, remainder", ill_conditioned),
@@ -535,6 +560,7 @@ ASKING = (
     ("newer than 3.5: info() over series that come and go (fixed in #17135)", info),
     ("newer than 3.5: a quantile at an exact rank next to an infinity (#19899)", exact_rank),
     ("newer than 3.5: rad() and deg() do not overflow (#19901)", angle_overflow),
+    ("changed in 3.17: fractions of seconds before 1970 are rounded down", date_before_1970),
     ("Prometheus: info() of remote read fails", info_of_remote),
     ("Prometheus reads no buckets for histogram_count, _sum and _avg, and misses resets and bounds", without_buckets),
     ("Prometheus: the count of the rate of a gauge histogram is not that of its rate", totals_of_gauges),

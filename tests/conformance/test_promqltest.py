@@ -3,7 +3,8 @@
 The scripts and their runner are next to the repository, in ../shared/promqltest. floor.json has the number of
 evaluations that passed in each script. The test fails if fewer pass. PROMQLTEST_RAISE=1 writes higher numbers to the
 file. Those scripts are from Prometheus 3.14. Version 3.16 has changed one result each in start_timestamps.test and
-type_and_unit.test, so these two fail."""
+type_and_unit.test, and 3.17 four of NaN in min_of and max_of in functions.test, so these six fail. `Upstream` runs the
+scripts of Prometheus 3.17, the reference, of which all must pass."""
 import http.client
 import http.server
 import json
@@ -184,13 +185,13 @@ class Upstream(unittest.TestCase):
     def test_all_scripts_of_the_pinned_prometheus_pass(self):
         import programs
 
-        module = programs.go_module("prometheus", "github.com/prometheus/prometheus")
+        module = programs.go_module("promqltest", "github.com/prometheus/prometheus")
         with tempfile.TemporaryDirectory() as folder:
             for script in (module / "promql/promqltest/testdata").glob("*.test"):
                 pathlib.Path(folder, script.name).write_text(with_quoted_names(script.read_text()))
             files = run_scripts(sorted(pathlib.Path(folder).iterdir()))
         rows = [dict(row, script=name) for name, report in files.items() for row in report["rows"]]
-        self.assertGreater(len(rows), 2400)
+        self.assertGreater(len(rows), 2500)
         self.assertEqual([row for row in rows if row["status"] not in ("pass", "soft")], [])  # "soft": other wording.
 
 

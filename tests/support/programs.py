@@ -97,7 +97,7 @@ def go_download(name):
 
 
 def go_module(name, module):
-    """Returns the folder with the source of a module that the program `name` is built from."""
+    """Returns the folder with the source of a module that tests/programs/NAME requires."""
     go(name, "mod", "download", module)
     return pathlib.Path(go(name, "list", "-m", "-f", "{{.Dir}}", module).strip())
 

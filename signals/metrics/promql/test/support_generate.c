@@ -183,9 +183,9 @@ static void matcher(struct generator *g, struct tide_buf *out)
     }
 }
 
-static void matchers(struct generator *g, struct tide_buf *out)
+static void matchers(struct generator *g, uint32_t count_min, struct tide_buf *out)
 {
-    uint32_t count = generator_below(g, 3);
+    uint32_t count = count_min + generator_below(g, 3 - count_min);
 
     tide_buf_byte(out, '{');
     for (uint32_t i = 0; i < count; i++) {
@@ -208,7 +208,7 @@ static void selector(struct generator *g, struct tide_buf *out)
     }
     tide_buf_str(out, pick_metric(g));
     if (chance(g, 40))
-        matchers(g, out);
+        matchers(g, 0, out);
 }
 
 static void offset(struct generator *g, struct tide_buf *out)
@@ -342,7 +342,7 @@ static void call(struct generator *g, enum tide_fn fn, int depth, struct tide_bu
         generator_query(g, TIDE_PROMQL_VECTOR, depth - 1, out);
         if (chance(g, 50)) {
             tide_buf_str(out, ", ");
-            matchers(g, out);
+            matchers(g, 1, out);
         }
     } else if (arg_count > 1 && signature.arg_types[1] == TIDE_PROMQL_STRING) {
         string_args(g, fn, depth, out);

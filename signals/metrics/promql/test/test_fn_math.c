@@ -230,7 +230,7 @@ static void test_fn_date__answers_for_every_float(void **state)
         assert_true(present);
     }
     fn_assert_same(map(&e, TIDE_FN_YEAR, 9223372036854774784.0, &present), 292277026596);
-    fn_assert_same(map(&e, TIDE_FN_MINUTE, -0.9, &present), 0);
+    fn_assert_same(map(&e, TIDE_FN_MINUTE, -0.9, &present), 59);
     fn_assert_same(map(&e, TIDE_FN_MINUTE, 119.9, &present), 1);
     fn_eval_deinit(&e);
 }

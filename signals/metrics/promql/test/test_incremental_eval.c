@@ -246,7 +246,7 @@ static void test_incremental_eval__gives_the_same_answers_whatever_changes(void 
     static const char *const labels[] = {"job", "le"};
     static const char *const values[] = {"0", "1", "+Inf", "0.5"};
     const uint64_t rounds = number_from("REUSE_ROUNDS", TEST_ROUNDS(1500));
-    struct generator g = {.state = number_from("REUSE_SEED", 3),
+    struct generator g = {.state = number_from("REUSE_SEED", 1),
                           .metrics = metrics,
                           .metric_count = 3,
                           .labels = labels,

@@ -44,6 +44,8 @@ static void test_resolve__computes_ranges_and_offsets(void **state)
         {"a[range()]", 10000, 0},
         {"a[min_of(step(), 3s)]", 3000, 0},
         {"a[max_of(step(), 3s)]", 5000, 0},
+        {"a[max_of((-2) ^ 0.5, 3s)]", 3000, 0},
+        {"a[min_of(3s, (-2) ^ 0.5)]", 3000, 0},
         {"a[5m] offset -(5m*2)", 300000, -600000},
         {"a offset step()", 0, 5000},
         {"a offset -step()", 0, -5000},

@@ -5,6 +5,22 @@
 
 #include <math.h>
 
+/* Returns whether a number is an integer from 0 to 2^53 - 1. Larger ones may have been rounded, so
+ * their low bits mean nothing. */
+static bool has_exact_bits(double v)
+{
+    return v >= 0 && v < 0x1p53 && v == trunc(v);
+}
+
+static double bitwise(enum tide_binary_op op, double lhs, double rhs)
+{
+    if (!has_exact_bits(lhs) || !has_exact_bits(rhs))
+        return NAN;
+    const uint64_t a = (uint64_t)lhs, b = (uint64_t)rhs;
+
+    return (double)(op == TIDE_OP_BITAND ? a & b : op == TIDE_OP_BITOR ? a | b : a ^ b);
+}
+
 double tide__binary_number(enum tide_binary_op op, double lhs, double rhs, bool *keep)
 {
     *keep = true;
@@ -25,6 +41,10 @@ double tide__binary_number(enum tide_binary_op op, double lhs, double rhs, bool 
         return pow(lhs, rhs);
     case TIDE_OP_ATAN2:
         return atan2(lhs, rhs);
+    case TIDE_OP_BITAND:
+    case TIDE_OP_BITOR:
+    case TIDE_OP_BITXOR:
+        return bitwise(op, lhs, rhs);
     case TIDE_OP_EQ:
         *keep = lhs == rhs;
         return lhs;

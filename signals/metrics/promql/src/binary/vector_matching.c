@@ -39,7 +39,7 @@ struct match {
 
 static bool drops_name(enum tide_binary_op op)
 {
-    return op <= TIDE_OP_ATAN2;
+    return tide_binary_op_is_arithmetic(op);
 }
 
 /* Builds the labels of a result row. It has the labels of the "many" side and those that group_left

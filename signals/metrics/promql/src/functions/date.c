@@ -23,11 +23,11 @@ struct date {
     unsigned minute;
 };
 
-/* Rounds towards zero. A value that int64 cannot hold gives INT64_MIN, as Go's conversion does on
- * amd64. */
+/* Rounds down, so that half a second before 1970 is in 1969. A value that int64 cannot hold gives
+ * INT64_MIN, as Go's conversion does on amd64. */
 static int64_t whole_seconds(double v)
 {
-    return v >= -0x1p63 && v < 0x1p63 ? (int64_t)v : INT64_MIN;
+    return v >= -0x1p63 && v < 0x1p63 ? (int64_t)floor(v) : INT64_MIN;
 }
 
 static bool is_leap(unsigned year_of_cycle)

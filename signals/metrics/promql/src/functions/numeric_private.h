@@ -37,8 +37,10 @@ static inline struct tide__rank tide__rank_of(double q, size_t count)
 }
 static inline double tide__rank_value(struct tide__rank rank, const double pair[2])
 {
-    /* Infinity times 0 would be NaN. */
-    return rank.weight == 0 ? pair[0] : pair[0] * (1 - rank.weight) + pair[1] * rank.weight;
+    /* Infinity times 0 would be NaN, and the shares of equal values may not add up to them. */
+    if (rank.weight == 0 || (pair[0] == pair[1] && pair[0] != 0))
+        return pair[0];
+    return pair[0] * (1 - rank.weight) + pair[1] * rank.weight;
 }
 /* Returns whether a value comes before another in the order of ranks: NaN first, -0 before 0. */
 static inline bool tide__ranks_before(double a, double b)

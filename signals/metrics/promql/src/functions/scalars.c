@@ -40,16 +40,21 @@ void tide__fn_range(const struct tide__call *call, double *out)
          out);
 }
 
+/* As in the aggregations min and max, any number wins against NaN. */
 void tide__fn_min_of(const struct tide__call *call, double *out)
 {
+    const double *a = call->args[0].scalar, *b = call->args[1].scalar;
+
     for (size_t s = 0; s < call->step_count; s++)
-        out[s] = tide__go_min(call->args[0].scalar[s], call->args[1].scalar[s]);
+        out[s] = isnan(a[s]) || b[s] < a[s] ? b[s] : a[s];
 }
 
 void tide__fn_max_of(const struct tide__call *call, double *out)
 {
+    const double *a = call->args[0].scalar, *b = call->args[1].scalar;
+
     for (size_t s = 0; s < call->step_count; s++)
-        out[s] = tide__go_max(call->args[0].scalar[s], call->args[1].scalar[s]);
+        out[s] = isnan(a[s]) || b[s] > a[s] ? b[s] : a[s];
 }
 
 /* Computes the value of the only element, or NaN if there is not exactly one. */

@@ -157,7 +157,7 @@ static enum tide_err open_binary(struct tide__execution *x, struct tide__node *n
         err = open_operand(x, node, out);
     /* Comparisons and trim operators only select, so the metric name remains valid. */
     if (err == TIDE_OK)
-        add_operation(*out, &op, binary->op <= TIDE_OP_ATAN2 || binary->return_bool);
+        add_operation(*out, &op, tide_binary_op_is_arithmetic(binary->op) || binary->return_bool);
     return err;
 }
 

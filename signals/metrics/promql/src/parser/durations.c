@@ -290,9 +290,9 @@ static double duration_seconds(const struct tide_duration *duration,
     case TIDE_DURATION_POW:
         return pow(lhs, rhs);
     case TIDE_DURATION_MIN:
-        return isnan(lhs) || lhs < rhs ? lhs : rhs;
+        return isnan(lhs) || rhs < lhs ? rhs : lhs;
     case TIDE_DURATION_MAX:
-        return isnan(lhs) || lhs > rhs ? lhs : rhs;
+        return isnan(lhs) || rhs > lhs ? rhs : lhs;
     }
     return 0;
 }

@@ -19,7 +19,8 @@ bool tide__token_is_metric_name(const struct tide__token *token)
     case TOKEN_FILL_RIGHT:
         return true;
     case TOKEN_OPERATOR:
-        return tide_binary_op_is_set((enum tide_binary_op)token->op);
+        return tide_binary_op_is_set((enum tide_binary_op)token->op) ||
+               tide_binary_op_is_bitwise((enum tide_binary_op)token->op);
     default:
         return token->kind >= TOKEN_START && token->kind <= TOKEN_MAX_OF;
     }

@@ -160,7 +160,7 @@ static void check_arg_count(struct tide__parser *p, const struct tide_expr *expr
                          listed - 1 + (size_t)signature->variadic, signature->name, got);
 }
 
-/* The second argument of info() must have matchers only. They may be empty. */
+/* The second argument of info() must have matchers only. They may match empty values. */
 static void check_info(struct tide__parser *p, const struct tide_expr *expr)
 {
     const struct tide_expr *labels = expr->u.call.args[1];
@@ -174,6 +174,9 @@ static void check_info(struct tide__parser *p, const struct tide_expr *expr)
     else if (labels->u.selector.name.len > 0)
         tide__parse_fail(p, labels->pos,
                          "expected label selectors only, got vector selector instead");
+    else if (labels->u.selector.matcher_count == 0)
+        tide__parse_fail(p, labels->pos,
+                         "data label selector must contain at least one label matcher");
 }
 
 static void check_call(struct tide__parser *p, struct tide_expr *expr)

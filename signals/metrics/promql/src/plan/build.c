@@ -91,6 +91,10 @@ static enum use use_below(const struct tide_expr *expr, enum use use)
         (expr->u.binary.op == TIDE_OP_TRIM_UPPER || expr->u.binary.op == TIDE_OP_TRIM_LOWER ||
          expr->u.binary.op == TIDE_OP_EQ || expr->u.binary.op == TIDE_OP_NE))
         return USE_WHOLE;
+    /* Scans for totals mark each reset, and a sum would report those of one side as a conflict. */
+    if (expr->kind == TIDE_EXPR_BINARY &&
+        (expr->u.binary.op == TIDE_OP_ADD || expr->u.binary.op == TIDE_OP_SUB))
+        return USE_UNKNOWN;
     if (expr->kind == TIDE_EXPR_AGGREGATE && expr->u.aggregation.op == TIDE_AGG_COUNT_VALUES)
         return USE_WHOLE;
     if (expr->kind != TIDE_EXPR_CALL)

@@ -45,6 +45,8 @@ enum tide_aggregate {
     TIDE_AGG_OPERATORS     /* The number of operators. */
 };
 
+/* The numbers are part of the hashes by which two versions agree on a plan, so new ones come last.
+ */
 enum tide_binary_op {
     TIDE_OP_ADD,
     TIDE_OP_SUB,
@@ -54,18 +56,19 @@ enum tide_binary_op {
     TIDE_OP_POW,
     TIDE_OP_ATAN2,
     TIDE_OP_EQ, /* EQ to LE are comparisons. */
-    /* `</` and `>/` remove buckets of a native histogram. */
     TIDE_OP_NE,
     TIDE_OP_GT,
     TIDE_OP_LT,
     TIDE_OP_GE,
     TIDE_OP_LE,
-    TIDE_OP_TRIM_UPPER,
-    /* AND, OR and UNLESS are set operators. They always match many to many. */
+    TIDE_OP_TRIM_UPPER, /* `</` and `>/` remove buckets of a native histogram. */
     TIDE_OP_TRIM_LOWER,
-    TIDE_OP_AND,
+    TIDE_OP_AND, /* AND, OR and UNLESS are set operators. They always match many to many. */
     TIDE_OP_OR,
     TIDE_OP_UNLESS,
+    TIDE_OP_BITAND, /* BITAND to BITXOR give NaN unless both sides are integers in [0, 2^53). */
+    TIDE_OP_BITOR,
+    TIDE_OP_BITXOR,
     TIDE_OP_COUNT,     /* The number of operators that the parser knows. */
     TIDE_OP_DIV_OR_NAN /* The division of LogQL, which gives NaN if the divisor is 0. */
 };
@@ -73,6 +76,15 @@ enum tide_binary_op {
 const char *tide_binary_op_text(enum tide_binary_op op);
 /* Returns the operator's name, for example "sum". The text is static. */
 const char *tide_aggregate_text(enum tide_aggregate op);
+static inline bool tide_binary_op_is_bitwise(enum tide_binary_op op)
+{
+    return op >= TIDE_OP_BITAND && op <= TIDE_OP_BITXOR;
+}
+/* Returns whether an operator computes a new value, which then has no metric name. */
+static inline bool tide_binary_op_is_arithmetic(enum tide_binary_op op)
+{
+    return op <= TIDE_OP_ATAN2 || tide_binary_op_is_bitwise(op);
+}
 static inline bool tide_binary_op_is_comparison(enum tide_binary_op op)
 {
     return op >= TIDE_OP_EQ && op <= TIDE_OP_LE;
