@@ -163,6 +163,35 @@ class Otlp(unittest.TestCase):
             [["2", "300"], ["8", "1"], ["16", "2"], ["32", "4"]],
         )
 
+    def test_the_zero_threshold_is_kept(self):
+        def send(name, threshold):
+            point = fixed(3, NOW * 10**9) + fixed(4, 10) + fixed(7, 8) + field_double(14, threshold)
+            point += field_bytes(8, field_varint(1, 10) + field_varint(2, 2))
+            return self.send(request(metric(name, 10, [point], "", CUMULATIVE)))
+
+        self.assertEqual(send("wide", 20.0).body, b"")
+        point = {"timeUnixNano": str(NOW * 10**9), "count": 10, "zeroCount": 8, "zeroThreshold": 20}
+        point["positive"] = {"offset": 5, "bucketCounts": [2]}
+        one = {"name": "wide_json", "exponentialHistogram": {"aggregationTemporality": 2, "dataPoints": [point]}}
+        body = json.dumps({"resourceMetrics": [{"scopeMetrics": [{"metrics": [one]}]}]})
+        self.assertEqual(self.tide.request("POST", PATH, body, {"Content-Type": JSON}).status, 200)
+        for name in "wide", "wide_json":
+            self.assertEqual(self.tide.query("histogram_quantile(0.5, %s)" % name, NOW)[0]["value"][1], "12.5")
+        for threshold in -1.0, float("nan"), float("inf"):
+            self.assertIn(b"its zero threshold is", send("no_threshold", threshold).body)
+        self.assertEqual(self.tide.query("no_threshold", NOW), [])
+
+    def test_kept_identifying_attributes_are_enough_for_target_info(self):
+        resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}}]}
+        one = {"name": "g", "gauge": {"dataPoints": [{"timeUnixNano": str(NOW * 10**9), "asInt": 1}]}}
+        body = json.dumps({"resourceMetrics": [{"resource": resource, "scopeMetrics": [{"metrics": [one]}]}]})
+        with Tidemark(config="otlp: {keep_identifying_resource_attributes: true}") as tide:
+            self.assertEqual(tide.request("POST", PATH, body, {"Content-Type": JSON}).status, 200)
+            self.assertEqual(
+                [series["metric"] for series in tide.query("target_info", NOW)],
+                [{"__name__": "target_info", "job": "shop", "service_name": "shop"}],
+            )
+
     def test_json(self):
         point = {
             "timeUnixNano": str(NOW * 10**9),

@@ -8,8 +8,6 @@
 #include <math.h>
 #include <stdio.h>
 
-/* Prometheus gives this zero threshold to every exponential histogram. */
-#define ZERO_THRESHOLD 1e-128
 #define NS_PER_MS 1000000u
 /* The flag of a point without a value. */
 #define NO_RECORDED_VALUE 1u
@@ -152,6 +150,11 @@ static bool count_field(struct tide_otlp_reader *r, struct tide_wire *m, uint32_
         return read_buckets(m, &p->exponential.positive);
     case TIDE_WIRE_TAG(9, TIDE_WIRE_BYTES):
         return read_buckets(m, &p->exponential.negative);
+    case TIDE_WIRE_TAG(14, TIDE_WIRE_64):
+        if (!tide_wire_fixed64(m, &v))
+            return false;
+        p->exponential.zero_threshold = tide_value(v);
+        return true;
     default:
         return tide_wire_skip(m, tag);
     }
@@ -360,7 +363,6 @@ static enum tide_err emit_native(struct tide_otlp_reader *r, const struct point 
     } else if (kind == HISTOGRAM) {
         err = tide__otlp_custom(&r->native[0], r->bounds.bytes, r->counts.bytes, p->count, &h, why);
     } else {
-        h.zero_threshold = ZERO_THRESHOLD;
         err = tide__otlp_exponential(r->native, &p->exponential, p->count, &h, why);
     }
     if (err != TIDE_OK)

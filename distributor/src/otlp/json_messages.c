@@ -60,6 +60,7 @@ static const struct field exponential_point_fields[] = {
     {"negative", 9, MESSAGE, false, buckets_fields},
     {"flags", 10, UINT64, false, NULL},
     {"exemplars", 11, OPTIONAL, true, exemplar_fields},
+    {"zeroThreshold", 14, DOUBLE, false, NULL},
     END};
 static const struct field quantile_fields[] = {
     {"quantile", 1, DOUBLE, false, NULL}, {"value", 2, DOUBLE, false, NULL}, END};

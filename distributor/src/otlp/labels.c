@@ -512,13 +512,13 @@ static enum tide_err settle(struct tide_otlp_reader *r, struct tide_labels *out,
 }
 
 /* Returns whether target_info is useful: it needs labels to join on, and other attributes. */
-static bool has_target_info(const struct resource *resource)
+static bool has_target_info(const struct resource *resource, bool keeps_identifying)
 {
     if (find_attribute(resource, "service.name") == NULL &&
         find_attribute(resource, "service.instance.id") == NULL && resource->instance.len == 0)
         return false;
     for (size_t i = 0; i < resource->attribute_count; i++)
-        if (!is_identifying(resource->attributes[i].name))
+        if (keeps_identifying || !is_identifying(resource->attributes[i].name))
             return true;
     return false;
 }
@@ -599,7 +599,7 @@ enum tide_err tide_otlp_labels(struct tide_otlp_reader *r, const struct tide_otl
         why = r->resource.fault;
         err = TIDE_ERR_INVALID;
     }
-    if (err == TIDE_OK && is_info && !has_target_info(&r->resource))
+    if (err == TIDE_OK && is_info && !has_target_info(&r->resource, r->options->keep_identifying))
         return TIDE_END;
     if (err == TIDE_OK)
         err = is_info ? begin_target_info(r, &why) : begin_series(r, series, &why);

@@ -113,12 +113,17 @@ enum tide_err tide__otlp_exponential(struct native rooms[2], const struct expone
         *why = "its scale is out of range: -4 to 20 are accepted";
         return TIDE_ERR_INVALID;
     }
+    if (!(sent->zero_threshold >= 0) || isinf(sent->zero_threshold)) {
+        *why = "its zero threshold is negative or not a finite number";
+        return TIDE_ERR_INVALID;
+    }
     err = read_side(&rooms[0], &sent->positive, shift, &total, why);
     if (err == TIDE_OK)
         err = read_side(&rooms[1], &sent->negative, shift, &total, why);
     if (err != TIDE_OK)
         return err;
     h->schema = (int32_t)(scale - shift);
+    h->zero_threshold = sent->zero_threshold + 0.0; /* -0 becomes 0. */
     h->zero_count = (double)sent->zero_count;
     h->positive_spans = rooms[0].buckets.spans;
     h->positive_span_count = rooms[0].buckets.span_count;

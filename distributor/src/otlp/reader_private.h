@@ -119,6 +119,7 @@ TIDE_CHECK_RESULT enum tide_err tide__otlp_emit(struct tide_otlp_reader *r,
 struct exponential {
     int64_t scale;
     uint64_t zero_count;
+    double zero_threshold;
     struct buckets {
         int64_t offset;           /* Index of the first. */
         struct tide_slice record; /* The message Buckets, which has been checked. */
