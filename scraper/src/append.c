@@ -1,7 +1,6 @@
 #include "append_private.h"
 
 #include "tide/base/ascii.h"
-#include "tide/base/log.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
 #include "tide/formats/metric_family.h"
@@ -21,9 +20,6 @@
 /* A line or a message may take this part of the memory: the window doubles to find its end, and
  * several copies are made of its texts. */
 #define ITEM_PART 8
-/* Metadata stays in memory between scrapes, so what exceeds this size is left out. */
-#define METADATA_BYTES_MAX ((size_t)4 << 20)
-#define WARNING_INTERVAL_MS 3600000
 #define QUOTED_BYTES_MAX 200
 #define NAME TIDE_SLICE(TIDE_LABEL_METRIC)
 
@@ -48,7 +44,7 @@ static enum tide_err too_much_memory(struct tide__appender *a)
 static enum tide_err check_limits(struct tide__appender *a)
 {
     const size_t bytes = a->earlier.bytes + a->request.len + a->metadata.len + a->exemplars.len +
-                         a->classic.buckets.len + a->body->rest.len +
+                         a->classic.bytes + a->renames.bytes + a->body->rest.len +
                          tide__series_cache_bytes(&a->cache);
 
     a->unchecked_bytes = 0;
@@ -60,7 +56,7 @@ static enum tide_err check_limits(struct tide__appender *a)
     return a->body->check != NULL ? a->body->check(a->body->context, a->diag) : TIDE_OK;
 }
 
-static enum tide_err count_work(struct tide__appender *a, size_t bytes)
+enum tide_err tide__append_count_work(struct tide__appender *a, size_t bytes)
 {
     a->unchecked_bytes += bytes;
     /* A short text can make a long record, because the target's labels are added to it. */
@@ -241,7 +237,7 @@ static enum tide_err find_series(struct tide__appender *a, struct tide_slice tex
 {
     const uint64_t key = tide_hash64(text, a->seed);
     struct tide_labels labels = {0};
-    enum tide_err err = count_work(a, text.len + SAMPLE_WORK_BYTES);
+    enum tide_err err = tide__append_count_work(a, text.len + SAMPLE_WORK_BYTES);
 
     if (err != TIDE_OK)
         return err;
@@ -371,6 +367,10 @@ enum tide_err tide__append_sample(struct tide__appender *a, const struct tide_ex
         a->too_old++;
         return TIDE_OK;
     }
+    if (job->metric_relabel != NULL)
+        err = tide__metadata_note_series(a, item->series, labels_of(a, s));
+    if (err != TIDE_OK)
+        return err;
     if (has_time && s->is_tracked && time_of(a, item) > a->in.state->newest_ms)
         a->in.state->newest_ms = time_of(a, item);
     if (histogram != NULL)
@@ -406,31 +406,16 @@ static bool keep_family_name(struct tide__appender *a, struct tide_slice name)
     return !a->family_name.failed;
 }
 
-static void append_metadata(struct tide__appender *a, const struct tide_metadata *m)
-{
-    static struct tide_log_limits warnings;
-
-    if (a->metadata.len + m->metric.len + m->help.len + m->unit.len <= METADATA_BYTES_MAX)
-        tide_write_encode_metadata(&a->metadata, m);
-    else if (tide_log_is_due_for(&warnings, tide_labels_get(a->in.target, TIDE_SLICE("job")),
-                                 WARNING_INTERVAL_MS))
-        tide_log(TIDE_LOG_WARN, "scraper", "a target has too much metadata; the rest is dropped",
-                 "job=%.*s instance=%.*s bytes_max=%zu",
-                 TIDE_SLICE_ARGS(tide_labels_get(a->in.target, TIDE_SLICE("job"))),
-                 TIDE_SLICE_ARGS(tide_labels_get(a->in.target, TIDE_SLICE("instance"))),
-                 METADATA_BYTES_MAX);
-}
-
 static enum tide_err append_item(struct tide__appender *a, const struct tide_exposition_item *item)
 {
     enum tide_err err = TIDE_END;
 
     if (item->is_metadata) {
+        err = tide__classic_flush(a);
         a->family.kind = item->metadata.kind;
         if (a->in.settings.convert_classic && !keep_family_name(a, item->metadata.metric))
             return TIDE_ERR_NO_MEMORY;
-        append_metadata(a, &item->metadata);
-        return tide__classic_flush(a);
+        return err == TIDE_OK ? tide__metadata_add(a, &item->metadata) : err;
     }
     if (a->in.settings.convert_classic && a->family.kind == TIDE_KIND_HISTOGRAM)
         err = tide__classic_add(a, item);
@@ -464,7 +449,7 @@ static enum tide_err read_more(struct tide__appender *a)
 
     if (err != TIDE_OK) /* Prometheus would not have begun to parse such a response. */
         a->scraped = a->kept = a->added = 0;
-    return err == TIDE_OK ? count_work(a, a->body->rest.len) : err;
+    return err == TIDE_OK ? tide__append_count_work(a, a->body->rest.len) : err;
 }
 
 static enum tide_err append_text(struct tide__appender *a)
@@ -493,7 +478,7 @@ static enum tide_err append_converted(void *context, struct tide_slice text)
     const enum tide_err err = append_items(a, &in);
 
     tide_buf_deinit(&in.help);
-    return err == TIDE_OK ? count_work(a, text.len) : err;
+    return err == TIDE_OK ? tide__append_count_work(a, text.len) : err;
 }
 
 /* Returns the length of the whole messages with which the bytes begin. */
@@ -545,8 +530,8 @@ static void roll_back(struct tide__appender *a)
     tide_buf_reset(&a->request);
     tide_buf_reset(&a->metadata);
     tide_buf_reset(&a->exemplars);
-    tide_buf_reset(&a->classic.series);
-    tide_buf_reset(&a->classic.buckets);
+    tide__classic_clear(&a->classic);
+    tide__metadata_clear(&a->renames);
     tide__series_cache_load(&a->cache, &a->in.state->series, a->in.plain_bytes_max);
     a->family.kind = TIDE_KIND_UNKNOWN;
     a->too_old = a->unchecked_bytes = 0;
@@ -579,6 +564,8 @@ enum tide_err tide__append_body(struct tide__appender *a,
     err = a->syntax == TIDE_EXPOSITION_LENIENT ? append_protobuf(a) : append_text(a);
     if (err == TIDE_OK)
         err = tide__classic_flush(a);
+    if (err == TIDE_OK)
+        err = tide__metadata_flush(a);
     a->body = NULL;
     if (err == TIDE_OK && exceeds(a->kept, a->in.job->samples_max))
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
@@ -681,13 +668,13 @@ void tide__scrape_state_deinit(struct tide__scrape_state *state)
 void tide__appender_deinit(struct tide__appender *a)
 {
     struct tide_buf *const buffers[] = {
-        &a->request,         &a->metadata,       &a->text,
-        &a->exemplars,       &a->classic.series, &a->classic.next_series,
-        &a->classic.buckets, &a->labels,         &a->family_name,
-        &a->reports};
+        &a->request,        &a->metadata,    &a->text,   &a->exemplars,   &a->classic.series,
+        &a->classic.labels, &a->renames.key, &a->labels, &a->family_name, &a->reports};
 
     for (size_t i = 0; i < sizeof(buffers) / sizeof(buffers[0]); i++)
         tide_buf_deinit(buffers[i]);
+    tide__classic_clear(&a->classic);
+    tide__metadata_clear(&a->renames);
     tide__packed_list_deinit(&a->earlier);
     tide__series_cache_deinit(&a->cache);
     tide_arena_free(a->arena);

@@ -9,6 +9,8 @@
 #include "config_private.h"
 #include "series_cache_private.h"
 
+#include "tide/base/map.h"
+
 /* What a target keeps between scrapes. A zeroed one is empty. */
 struct tide__scrape_state {
     struct tide__packed_cache series;
@@ -43,13 +45,20 @@ struct tide__body {
     void *context;
 };
 
-/* The buckets of a classic histogram that becomes a native one. */
-struct tide__classic_histogram {
-    struct tide_buf series, next_series; /* Without suffix and `le`. Empty: there is none. */
-    struct tide_buf buckets;             /* Pairs of doubles: bound and cumulative count. */
-    double sum, count;
-    int64_t ts_ms;
-    bool has_count, has_time;
+/* The classic histograms of the current family, which become native ones at its end. */
+struct tide__classic_histograms {
+    struct tide_map all;            /* By the text of their labels, without the name and `le`. */
+    struct tide_buf labels, series; /* Scratch memory. */
+    size_t bytes;
+};
+
+/* What is needed to give metadata the names that metric_relabel_configs give the series. */
+struct tide__renames {
+    struct tide_map families; /* By their scraped names. */
+    struct tide_buf texts;    /* Their help and units. */
+    struct tide_map names;    /* The pairs of a scraped and a stored metric name. */
+    struct tide_buf key;      /* Scratch memory. */
+    size_t bytes;
 };
 
 /* A zeroed one is ready. It keeps its memory for the next scrape. */
@@ -69,7 +78,8 @@ struct tide__appender {
     struct tide_buf labels;
     struct tide__body *body;
     size_t unchecked_bytes; /* The work since the last check of the limits. */
-    struct tide__classic_histogram classic;
+    struct tide__classic_histograms classic;
+    struct tide__renames renames;
     struct tide_metadata
         family; /* Only its kind is valid, and its name if histograms are converted. */
     struct tide_buf family_name;
@@ -120,7 +130,26 @@ TIDE_CHECK_RESULT enum tide_err tide__append_exemplar(struct tide__appender *a,
 /* Collects a sample of a histogram's family. Returns TIDE_END if it is no bucket, sum or count. */
 TIDE_CHECK_RESULT enum tide_err tide__classic_add(struct tide__appender *a,
                                                   const struct tide_exposition_item *item);
-/* Appends the histogram that was collected, if there is one. */
+/* Appends the histograms that were collected. a->family must still be theirs. */
 TIDE_CHECK_RESULT enum tide_err tide__classic_flush(struct tide__appender *a);
+/* Forgets them. */
+void tide__classic_clear(struct tide__classic_histograms *c);
+/* Counts work, and checks the limits of memory and time when enough has been done. */
+TIDE_CHECK_RESULT enum tide_err tide__append_count_work(struct tide__appender *a, size_t bytes);
+
+/* ---- metadata.c. Errors: those of tide__append_body(). ---- */
+
+/* Takes the metadata of a family. With metric_relabel_configs, it waits for the end of the body. */
+TIDE_CHECK_RESULT enum tide_err tide__metadata_add(struct tide__appender *a,
+                                                   const struct tide_metadata *m);
+/* Notes that relabeling has kept the series with this text, and has given it these label records.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__metadata_note_series(struct tide__appender *a,
+                                                           struct tide_slice series,
+                                                           struct tide_slice label_records);
+/* Appends the metadata that has waited, once for each name that series of its family have got. */
+TIDE_CHECK_RESULT enum tide_err tide__metadata_flush(struct tide__appender *a);
+/* Forgets what waits. */
+void tide__metadata_clear(struct tide__renames *renames);
 
 #endif

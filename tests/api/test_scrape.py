@@ -433,6 +433,43 @@ class Discovery(Test):
         self.start(self.server.job("h", convert_classic_histograms_to_nhcb=True, native_histogram_bucket_limit=20))
         self.expect(lambda: self.tide.now("up"), {"h": 1})
 
+    def test_scattered_lines_are_joined_and_fragments_stay_classic(self):
+        lines = ["# TYPE h histogram", 'h_sum{p="a"} 5', 'h_sum{p="b"} 7', 'h_sum{p="lone"} 9']
+        for le, counts in ("1", (3, 0)), ("+Inf", (10, 6)):
+            lines += ['h_bucket{p="%s",le="%s"} %d' % (p, le, count) for p, count in zip("ab", counts)]
+        lines += ['h_count{p="b"} 6', 'h_count{p="a"} 10', 'h_bucket{p="cut",le="1"} 2', 'h_sum{p="cut"} 1']
+        self.scripts["h"] = "\n".join([*lines, "# TYPE g gauge", "g 1", ""])
+        self.start(self.server.job("h", convert_classic_histograms_to_nhcb=True))
+        self.expect(lambda: self.tide.now("histogram_count(h)", "p"), {"a": 10, "b": 6})
+        self.expect(lambda: self.tide.now("histogram_sum(h)", "p"), {"a": 5, "b": 7})
+        self.expect(lambda: self.tide.now("histogram_fraction(-Inf, 1, h)", "p"), {"a": 0.3, "b": 0})
+        self.expect(lambda: self.tide.now("h_sum", "p"), {"lone": 9, "cut": 1})
+        self.expect(lambda: self.tide.now("h_bucket", "le"), {"1.0": 2})
+
+    def test_metadata_follows_metric_relabeling(self):
+        self.scripts["m"] = (
+            "# HELP old_total Renamed.\n# TYPE old_total counter\nold_total 1\n"
+            "# HELP gone Dropped.\n# TYPE gone gauge\ngone 1\n"
+            '# HELP some Partly dropped.\n# TYPE some gauge\nsome{gone="y"} 1\nsome 2\n'
+            '# HELP "a.b" Quoted.\n# TYPE "a.b" gauge\n{"a.b"} 1\n'
+            '# HELP old_h Buckets.\n# TYPE old_h histogram\nold_h_bucket{le="+Inf"} 1\nold_h_sum 1\nold_h_count 1\n'
+        )
+        rules = [
+            {"source_labels": ["__name__", "gone"], "regex": "gone;|.*;y", "action": "drop"},
+            {"source_labels": ["__name__"], "regex": "old(.*)", "target_label": "__name__", "replacement": "new$1"},
+        ]
+        self.start(self.server.job("m", metric_relabel_configs=rules))
+        expected = {
+            "new_total": ("counter", "Renamed."),
+            "some": ("gauge", "Partly dropped."),
+            "a.b": ("gauge", "Quoted."),
+            "new_h": ("histogram", "Buckets."),
+        }
+        self.expect(
+            lambda: self.tide.get("/api/v1/metadata").json()["data"],
+            {name: [{"type": kind, "help": text, "unit": ""}] for name, (kind, text) in expected.items()},
+        )
+
     def test_consul_is_watched_with_blocking_queries(self):
         """tests/deploy/discovery.py has the real Consul. Here there are more services than queries may block."""
 
