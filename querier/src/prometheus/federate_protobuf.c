@@ -4,6 +4,8 @@
 
 #include "tide/codec/protobuf_writer.h"
 
+#include <math.h>
+
 enum { TYPE_UNTYPED = 3, TYPE_HISTOGRAM = 4, TYPE_GAUGE_HISTOGRAM = 5 };
 
 /* Appends *message as a field, and empties it. */
@@ -15,6 +17,42 @@ static void put_message(struct tide_buf *out, uint32_t field, struct tide_buf *m
 }
 
 /* ---- Histograms ---- */
+
+bool tide__classic_bucket_next(const struct tide_histogram *h, struct tide__classic_bucket *b)
+{
+    if (b->next > h->custom_count)
+        return false;
+    while (b->span < h->positive_span_count && b->in_span == h->positive_spans[b->span].length) {
+        b->span_base += (int64_t)h->positive_spans[b->span++].offset + b->in_span;
+        b->in_span = 0;
+    }
+    if (b->span < h->positive_span_count &&
+        b->span_base + h->positive_spans[b->span].offset + b->in_span == b->next) {
+        b->count += h->positive[b->stored++];
+        b->in_span++;
+    }
+    b->bound = b->next < h->custom_count ? h->custom_values[b->next] : INFINITY;
+    /* Rounding can leave the count of a computed histogram below the sum of its buckets. A reader
+     * would then find a negative last bucket. */
+    if (b->next++ == h->custom_count && h->count > b->count)
+        b->count = h->count;
+    return true;
+}
+
+static void put_classic(struct tide_buf *out, const struct tide_histogram *h)
+{
+    struct tide__classic_bucket bucket = {};
+    struct tide_buf message = {};
+
+    tide_protobuf_double(out, 2, h->sum);
+    while (tide__classic_bucket_next(h, &bucket)) {
+        tide_protobuf_double(&message, 2, bucket.bound);
+        tide_protobuf_double(&message, 4, bucket.count);
+        put_message(out, 3, &message);
+    }
+    tide_protobuf_double(out, 4, bucket.count);
+    tide_buf_deinit(&message);
+}
 
 static void put_buckets(struct tide_buf *out, uint32_t span_field,
                         const struct tide_bucket_span *spans, uint32_t span_count,
@@ -72,6 +110,8 @@ void tide__metric_family_write(struct tide_slice name, struct tide_buf *metric, 
 
     if (histogram == NULL)
         tide_protobuf_double(&message, 1, value);
+    else if (tide_histogram_is_custom(histogram))
+        put_classic(&message, histogram);
     else
         put_histogram(&message, histogram);
     put_message(metric, histogram == NULL ? 5 : 7, &message);

@@ -5,6 +5,21 @@
 #include "tide/model/histogram.h"
 #include "tide/model/sample.h"
 
+/* A bucket of a histogram with custom buckets, as a classic histogram has it. A zeroed one is
+ * before the first. */
+struct tide__classic_bucket {
+    double bound;
+    double count; /* The number of values up to the bound. */
+
+    uint32_t next;          /* The index of the next bucket. */
+    uint32_t span, in_span; /* The place of the next stored count in the spans. */
+    uint32_t stored;        /* The number of stored counts that have been added. */
+    int64_t span_base;      /* The index after the spans before `span`. */
+};
+/* Moves to the next bucket. The last one has the bound +Inf, and the count of the histogram. After
+ * it, this returns false and changes nothing. */
+bool tide__classic_bucket_next(const struct tide_histogram *h, struct tide__classic_bucket *b);
+
 /* Appends a label to a metric in construction. */
 void tide__metric_family_label(struct tide_buf *metric, struct tide_slice name,
                                struct tide_slice value);
