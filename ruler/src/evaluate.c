@@ -16,6 +16,8 @@
 #define TRIES_MAX 3
 /* Results of more rules or series than this are not kept until the end of the group. */
 #define WAITING_RULES_MAX 256u
+/* The metadata of a recording rule is repeated so often, like that of a scraped target. */
+#define METADATA_INTERVAL_MS 600000
 #define WAITING_SERIES_MAX 50000u
 #define WARNING_INTERVAL_MS 3600000
 
@@ -553,6 +555,33 @@ static void note_stored(struct tide__rule_state *state, int64_t eval_time_ns)
         state->stored_ns = eval_time_ns;
 }
 
+/* Sends the metadata of the rules that have stored results, if it is new or due again. */
+static void store_metadata(struct evaluation *e)
+{
+    const struct tide_metadata *list[WAITING_RULES_MAX];
+    const int64_t now_ms = tide_clock_mono_ms();
+    size_t count = 0;
+
+    for (size_t i = 0; i < e->waiting_count; i++) {
+        struct tide__rule_state *state = e->waiting[i];
+        const struct tide_metadata *m = &e->group->rules[state - e->group_state->rules].metadata;
+
+        if (m->metric.len == 0 || state->outputs.series.count == 0)
+            continue;
+        const uint64_t hash = tide_hash64(m->help, tide_hash64(m->unit, m->kind));
+
+        if (hash == state->metadata_hash && now_ms - state->metadata_sent_ms < METADATA_INTERVAL_MS)
+            continue;
+        state->metadata_hash = hash;
+        state->metadata_sent_ms = now_ms;
+        list[count++] = m;
+    }
+    /* A failure waits for the next interval, so that a shard that is down delays few evaluations.
+     */
+    if (count > 0)
+        (void)!tide__push_metadata(&e->env->store, e->group->tenant, list, count);
+}
+
 /* Stores the results that wait for it. Errors: those of pushes, with diag. */
 static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
 {
@@ -570,6 +599,8 @@ static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
                                   e->data_ms, true, &refused, diag);
     for (size_t i = 0; i < e->waiting_count && err == TIDE_OK; i++)
         note_stored(e->waiting[i], e->eval_time_ns);
+    if (err == TIDE_OK)
+        store_metadata(e);
     /* A group that goes on without some shards does not wait to write to them either. */
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED && err != TIDE_ERR_NO_MEMORY &&
         !e->has_deferred && tide__rule_lacks_shards(e->env)) {

@@ -81,8 +81,11 @@ struct tide__rule_state {
     int64_t evaluated_ns; /* Wall clock; 0: never. */
     uint64_t took_ns;
     int64_t stored_ns; /* The last evaluation time whose results were stored; 0: none. */
-    bool is_known;     /* The KV entry has the rule. */
-    bool is_unedited;  /* It has the same expression there. */
+    /* The metadata that was last sent for the recorded metric, and when on the monotonic clock. */
+    uint64_t metadata_hash;
+    int64_t metadata_sent_ms;
+    bool is_known;    /* The KV entry has the rule. */
+    bool is_unedited; /* It has the same expression there. */
     struct tide_log_limit warnings;
 };
 

@@ -63,3 +63,26 @@ enum tide_err tide__push_one(const struct tide_push_sink *sink, struct tide_slic
                          NULL, NULL);
     return tide_push_group_wait(&group);
 }
+
+static void ignore_result(void *, uint32_t, const struct tide_push_result *)
+{
+}
+
+enum tide_err tide__push_metadata(const struct tide__appender *store, struct tide_slice tenant,
+                                  const struct tide_metadata *const *list, size_t count)
+{
+    struct tide__pushes pushes;
+    enum tide_err err = tide__pushes_init(&pushes, store->sink, tenant);
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        const struct tide_label name = {TIDE_SLICE(TIDE_LABEL_METRIC), list[i]->metric};
+        const struct tide_hash128 identity =
+            tide_labels_identity(tenant, (struct tide_labels){&name, 1}, store->identity_seed);
+
+        tide_push_add_metadata(&pushes.builders[tide__pushes_find(&pushes, identity)], list[i]);
+    }
+    if (err == TIDE_OK)
+        err = tide__pushes_send(&pushes, ignore_result, nullptr);
+    tide__pushes_deinit(&pushes);
+    return err;
+}

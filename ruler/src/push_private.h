@@ -38,6 +38,13 @@ static inline uint32_t tide__pushes_find(const struct tide__pushes *pushes,
 TIDE_CHECK_RESULT enum tide_err tide__pushes_send(struct tide__pushes *pushes,
                                                   tide_push_applied take, void *context);
 
+/* Stores the metadata of metrics, each in the shard of its name, and waits for the responses.
+ * Errors: those of pushes. */
+TIDE_CHECK_RESULT enum tide_err tide__push_metadata(const struct tide__appender *store,
+                                                    struct tide_slice tenant,
+                                                    const struct tide_metadata *const *list,
+                                                    size_t count);
+
 /* Sends an encoded push of any signal, whose bytes it takes over, to the shard of a key, and waits
  * for the response. Errors: those of pushes. */
 TIDE_CHECK_RESULT enum tide_err tide__push_one(const struct tide_push_sink *sink,

@@ -4,6 +4,7 @@
 
 #include "tide/base/hash.h"
 #include "tide/labels/labels.h"
+#include "tide/model/sample.h"
 #include "tide/template/template.h"
 
 /* Maximum number of rules in one file. An alias in YAML can repeat a long list with a few bytes. */
@@ -34,6 +35,8 @@ struct tide__rule {
     size_t label_count;
     struct tide__named_text *annotations;
     size_t annotation_count;
+    /* That of the metric that it records. Its name is empty if the rule has none. */
+    struct tide_metadata metadata;
 };
 
 static inline uint64_t tide__name_hash(struct tide_slice name)

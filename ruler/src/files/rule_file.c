@@ -174,7 +174,43 @@ struct rule_node {
     struct tide_slice record, alert, expr;
     int64_t for_ms, keep_firing_ms;
     struct tide__named_texts labels, annotations;
+    struct tide_metadata metadata;
 };
+
+static enum tide_err read_metric_kind(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                      void *out)
+{
+    struct tide_slice text = {0};
+    const enum tide_err err = tide_yaml_string(yaml, node, &text);
+
+    if (err != TIDE_OK || text.len == 0)
+        return err;
+    for (enum tide_metric_kind kind = 0; kind < TIDE_KIND_COUNT; kind++)
+        if (tide_slice_eq(text, tide_slice_str(tide_metric_kind_text(kind)))) {
+            *(enum tide_metric_kind *)out = kind;
+            return TIDE_OK;
+        }
+    return tide_yaml_fail(yaml, node, "invalid metric type \"%.*s\" in recording rule",
+                          TIDE_SLICE_ARGS(text));
+}
+
+static enum tide_err read_metadata(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                   void *out)
+{
+    static const struct tide_yaml_key keys[] = {
+        {"help", tide_yaml_string, offsetof(struct tide_metadata, help)},
+        {"type", read_metric_kind, offsetof(struct tide_metadata, kind)},
+        {"unit", tide_yaml_string, offsetof(struct tide_metadata, unit)},
+    };
+
+    return tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
+}
+
+static bool has_metadata(const struct rule_node *from)
+{
+    return from->metadata.kind != TIDE_KIND_UNKNOWN || from->metadata.help.len > 0 ||
+           from->metadata.unit.len > 0;
+}
 
 /* Takes over what the rule needs of a parsed expression. */
 static enum tide_err keep_expr(struct reader *r, const struct tide_promql *query,
@@ -289,6 +325,8 @@ static enum tide_err check_rule(struct reader *r, const struct yaml_node_s *node
         return tide_yaml_fail(&r->yaml, node, "only one of 'record' and 'alert' must be set");
     if (from->record.len == 0 && from->alert.len == 0)
         return tide_yaml_fail(&r->yaml, node, "one of 'record' or 'alert' must be set");
+    if (from->record.len == 0 && has_metadata(from))
+        return tide_yaml_fail(&r->yaml, node, "invalid field 'metadata' in alerting rule");
     if (from->record.len == 0)
         return TIDE_OK;
     if (from->annotations.count > 0)
@@ -314,6 +352,7 @@ static enum tide_err read_rule(struct reader *r, const struct yaml_node_s *node,
         {"keep_firing_for", tide_yaml_long_duration, offsetof(struct rule_node, keep_firing_ms)},
         {"labels", tide__yaml_named_texts, offsetof(struct rule_node, labels)},
         {"annotations", tide__yaml_named_texts, offsetof(struct rule_node, annotations)},
+        {"metadata", read_metadata, offsetof(struct rule_node, metadata)},
         {"debug", ignore, 0},
         {"update_entries_limit", ignore, 0},
     };
@@ -340,6 +379,9 @@ static enum tide_err read_rule(struct reader *r, const struct yaml_node_s *node,
     out->label_count = from.labels.count;
     out->annotations = from.annotations.list;
     out->annotation_count = from.annotations.count;
+    out->metadata = from.metadata;
+    if (has_metadata(&from))
+        out->metadata.metric = from.record;
     if (err == TIDE_OK && r->defaults->is_managed &&
         (out->label_count > MANAGED_TEXTS_MAX || out->annotation_count > MANAGED_TEXTS_MAX))
         return tide_yaml_fail(&r->yaml, node, "the rule has more than %u labels or annotations",
