@@ -533,12 +533,18 @@ static bool is_address(struct tide_slice host)
 {
     uint8_t address[sizeof(struct in6_addr)];
     char text[INET6_ADDRSTRLEN];
+    /* An IPv6 address may have a zone, which is the name of an interface, such as eth0.100. */
+    const size_t zone_at = tide_slice_find(host, TIDE_SLICE("%"));
+    const bool has_zone = zone_at != SIZE_MAX && zone_at + 1 < host.len;
 
+    if (has_zone)
+        host.len = zone_at;
     if (host.len == 0 || host.len >= sizeof(text))
         return false;
     memcpy(text, host.ptr, host.len);
     text[host.len] = '\0';
-    return inet_pton(AF_INET, text, address) == 1 || inet_pton(AF_INET6, text, address) == 1;
+    return (!has_zone && inet_pton(AF_INET, text, address) == 1) ||
+           inet_pton(AF_INET6, text, address) == 1;
 }
 
 static enum tide_err call_strip_port(struct tide__run *run, const struct tide__value *args,

@@ -243,6 +243,8 @@ static void test_functions(void **state)
         {"{{ stripDomain $labels.instance }} {{ stripDomain \"1.2.3.4:80\" }} {{ stripDomain "
          "\"a.b\" }}",
          0, "web-1:9100 1.2.3.4:80 a"},
+        {"{{ stripDomain \"[fe80::1%eth0.100]:9100\" }} {{ stripDomain \"1.2.3.4%a\" }}", 0,
+         "[fe80::1%eth0.100]:9100 1"},
         {"{{ graphLink \"up == 0\" }} {{ tableLink \"up\" }}", 0,
          "/graph?g0.expr=up+%3D%3D+0&g0.tab=0 /graph?g0.expr=up&g0.tab=1"},
         {"{{ externalURL }} {{ pathPrefix }} {{ $externalURL }}", 0,
