@@ -9,6 +9,7 @@
 #include "tide/base/metrics.h"
 #include "tide/base/number.h"
 #include "tide/base/rfc3339.h"
+#include "tide/base/text.h"
 #include "tide/codec/json.h"
 #include "tide/distributor/influxql.h"
 #include "tide/http/label_policy.h"
@@ -25,6 +26,7 @@
 /* The longest retention of Prometheus. Its clients would take 0s for its default of 15 days. */
 #define RETENTION_FOREVER "100y"
 #define DURATION_BYTES 65
+#define LOWEST_TIME "prometheus_tsdb_lowest_timestamp_seconds"
 
 static void respond_text(struct tide_http_exchange *x, int status, const char *text)
 {
@@ -101,10 +103,15 @@ static void handle_reload(void *context, struct tide_http_exchange *x)
 
 static void handle_metrics(void *context, struct tide_http_exchange *x)
 {
+    const struct process *process = context;
     struct tide_buf body = {0};
 
     process_note_scrape(context, x);
     tide_metrics_write(&body);
+    /* A Thanos sidecar asks for nothing before this time. Old samples may arrive at any moment. */
+    if (process->config->http_status_external_labels.count > 0)
+        tide_buf_str(&body, "# HELP " LOWEST_TIME " The time from which there may be samples.\n"
+                            "# TYPE " LOWEST_TIME " gauge\n" LOWEST_TIME " 0\n");
     if (tide_buf_ok(&body) != TIDE_OK) {
         tide_buf_deinit(&body);
         respond_text(x, 503, "out of memory\n");
@@ -281,7 +288,27 @@ static const char *retention_text(const struct process *process, const struct ti
     return time_ms == 0 ? RETENTION_FOREVER : duration_text(time_ms, text);
 }
 
-/* Serves /api/v1/status/config for tools that take this for a Prometheus. The text is made of two
+/* Writes the key external_labels, if there are any. An object of JSON is a mapping of YAML. */
+static void write_external_labels(const struct tide_config_strings *labels, struct tide_buf *yaml)
+{
+    if (labels->count == 0)
+        return;
+    tide_buf_str(yaml, "  external_labels: ");
+    struct tide_json json = tide_json(yaml);
+
+    tide_json_object_begin(&json);
+    for (size_t i = 0; i < labels->count; i++) {
+        const struct tide_slice text = tide_slice_str(labels->items[i]);
+        const size_t name_len = strcspn(labels->items[i], "=");
+
+        tide_json_key(&json, (struct tide_slice){text.ptr, name_len});
+        tide_json_string(&json, tide_slice_from(text, name_len + 1));
+    }
+    tide_json_object_end(&json);
+    tide_buf_byte(yaml, '\n');
+}
+
+/* Serves /api/v1/status/config for tools that take this for a Prometheus. The text is made of a few
  * values, and has nothing of the real files, which may hold secrets. */
 static void handle_config(void *context, struct tide_http_exchange *x)
 {
@@ -289,15 +316,23 @@ static void handle_config(void *context, struct tide_http_exchange *x)
     const int64_t given_ms = process->config->http_status_scrape_interval_ms;
     const int64_t interval_ms = given_ms > 0 ? given_ms : atomic_load(&process->scrape_interval_ms);
     const struct tide_diag diag = {{0}};
-    struct tide_buf body = {0};
+    struct tide_buf body = {0}, yaml = {0};
+    struct tide_json json = tide_json(&body);
     char interval[DURATION_BYTES], retention[DURATION_BYTES];
 
-    tide_buf_printf(&body,
-                    "{\"status\":\"success\",\"data\":{\"yaml\":\""
-                    "global:\\n  scrape_interval: %s\\n"
-                    "storage:\\n  tsdb:\\n    retention:\\n      time: %s\\n\"}}",
-                    duration_text(interval_ms, interval), retention_text(process, x, retention));
-    respond_json(x, tide_buf_ok(&body), &diag, &body);
+    tide_buf_printf(&yaml, "global:\n  scrape_interval: %s\n",
+                    duration_text(interval_ms, interval));
+    write_external_labels(&process->config->http_status_external_labels, &yaml);
+    tide_buf_printf(&yaml, "storage:\n  tsdb:\n    retention:\n      time: %s\n",
+                    retention_text(process, x, retention));
+    tide_json_object_begin(&json);
+    tide_json_field_str(&json, "status", "success");
+    tide_json_field_object(&json, "data");
+    tide_json_field_string(&json, "yaml", tide_buf_view(&yaml));
+    tide_json_object_end(&json);
+    tide_json_object_end(&json);
+    respond_json(x, yaml.failed ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&body), &diag, &body);
+    tide_buf_deinit(&yaml);
 }
 
 /* Serves /api/v1/status/flags for tools that take this for a Prometheus: how long samples are kept,

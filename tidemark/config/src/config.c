@@ -91,6 +91,20 @@ static enum tide_err resolve_listen(struct tide_config *c, struct tide_diag *dia
     return TIDE_OK;
 }
 
+/* Returns whether item i is NAME=VALUE, with a name that no earlier item has. */
+static bool is_new_label(const struct tide_config_strings *labels, size_t i)
+{
+    const char *text = labels->items[i];
+    const size_t name_len = strcspn(text, "=");
+
+    if (name_len == 0 || strlen(text) <= name_len + 1)
+        return false;
+    for (size_t k = 0; k < i; k++)
+        if (strncmp(labels->items[k], text, name_len + 1) == 0)
+            return false;
+    return true;
+}
+
 static enum tide_err resolve_server(struct tide_config *c, struct tide_diag *diag)
 {
     const char *resolution = c->query_max_source_resolution, *endpoint = c->tracing_endpoint;
@@ -104,6 +118,11 @@ static enum tide_err resolve_server(struct tide_config *c, struct tide_diag *dia
             "\"%s\" is neither * nor a comma-separated list of SCHEME://HOST:PORT "
             "without a path",
             c->http_cors_origins);
+    for (size_t i = 0; i < c->http_status_external_labels.count; i++)
+        if (!is_new_label(&c->http_status_external_labels, i))
+            return tide__config_fail(c->values, "http.status_external_labels", diag,
+                                     "\"%s\" is not NAME=VALUE, or repeats a name",
+                                     c->http_status_external_labels.items[i]);
     for (size_t i = 0; i < c->http_allowed_hosts.count; i++)
         if (strpbrk(c->http_allowed_hosts.items[i], "/* ") != NULL)
             return tide__config_fail(c->values, "http.allowed_hosts", diag,

@@ -219,6 +219,10 @@ static const struct config_key keys[] = {
     {"http.status_scrape_interval", CONFIG_DURATION, AT(http_status_scrape_interval_ms), NULL, 0,
      .help = "The scrape interval that `/api/v1/status/config` tells clients such as Kiali.",
      .default_help = "that of `scraper.config_file` if the process scrapes, else `1m`"},
+    {"http.status_external_labels", CONFIG_STRINGS, AT(http_status_external_labels), NULL, 0,
+     .help = "The external labels that `/api/v1/status/config` tells a Thanos sidecar, each as "
+             "`NAME=VALUE`. The sidecar needs at least one, and adds them to all series.",
+     .max = 64},
 
     /* ---- write ---- */
 

@@ -82,7 +82,8 @@ struct tide_config { /* NOLINT(clang-analyzer-optin.performance.Padding): there 
     /* The operator has named no address, so `http_listen` holds only if there are users. */
     bool http_listen_is_default;
     struct tide_config_strings http_allowed_hosts;
-    int http_admin; /* enum tide_http_admin */
+    struct tide_config_strings http_status_external_labels; /* Each is NAME=VALUE. */
+    int http_admin;                                         /* enum tide_http_admin */
     uint32_t http_threads, http_connections_max;
     int64_t http_idle_timeout_ms, http_read_timeout_ms, http_shutdown_delay_ms;
     bool http_tenant_required, http_status_flags;
