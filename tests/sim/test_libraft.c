@@ -17,7 +17,7 @@
 #include <unistd.h>
 
 #define SEEDS 12
-#define DIGEST 0xc8eab34079c95f22u
+#define DIGEST 0x7254e33ceb0c1fddu
 
 static uint64_t digest;
 /* These are the blocks on libraft's heap. Their number shows who frees what. */

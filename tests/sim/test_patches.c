@@ -411,6 +411,39 @@ static void test_patch_split__undoes_a_change_that_is_overwritten(void **state)
     tide__payload_unref(command);
 }
 
+static void test_two_changes__go_back_to_the_first_if_the_second_is_overwritten(void **state)
+{
+    struct lab *lab = lab_new();
+    struct tide__payload *confs[] = {conf_payload(4), conf_payload(5)};
+    struct tide__entry entries[] = {{1, TIDE__ENTRY_CHANGE, confs[0]},
+                                    {1, TIDE__ENTRY_CHANGE, confs[1]}};
+    struct tide__members members;
+
+    (void)state;
+    members_of(&members, 3);
+    lab_open(lab, 3, TIDE__PATCHES_ALL, NULL, &members);
+    lab_pump(lab);
+    lab_receive(lab, (struct tide__message){.type = TIDE__APPEND,
+                                            .from = 1,
+                                            .to = 3,
+                                            .term = 1,
+                                            .log_index = 1,
+                                            .log_term = 1,
+                                            .commit = 2,
+                                            .entry_count = 2,
+                                            .entries = entries});
+    lab_pump(lab);
+    tide__group_members(lab->replicas[3].core, &members);
+    assert_int_equal(members.count, 5);
+    lab_append(lab, (struct tide__message){.from = 2, .term = 2, .log_index = 2, .entry_count = 1});
+    lab_pump(lab);
+    tide__group_members(lab->replicas[3].core, &members);
+    assert_int_equal(members.count, 4);
+    lab_free(lab);
+    tide__payload_unref(confs[0]);
+    tide__payload_unref(confs[1]);
+}
+
 /* Six voters. A follower has a change of the first leader that was never committed. It already has
  * the term of the second leader when it asks the members of that change. Then the second leader's
  * own change replaces it at the same index. The majorities of the two need not overlap, so later
@@ -819,6 +852,39 @@ static void test_patch_trim__notices_a_leader_with_another_log(void **state)
     lab_free(lab);
 }
 
+static void test_patch_trim__bears_the_probes_of_a_leader_that_hears_nothing(void **state)
+{
+    const struct tide__message probe = {.from = 1, .term = 1, .log_index = 10, .commit = 20};
+    struct lab *lab = lab_compacted();
+
+    (void)state;
+    lab_append(lab, probe);
+    lab->now_ms += 5000;
+    lab_append(lab, probe);
+    assert_false(status_of(lab, 3).dead);
+    lab_free(lab);
+}
+
+static void test_transfer__waits_until_the_whole_log_is_acknowledged(void **state)
+{
+    struct lab *lab = lab_start(lab_new(), TIDE__PATCHES_ALL, 3);
+    struct tide__message result = {
+        .type = TIDE__APPEND_RESULT, .from = 2, .to = 1, .term = status_of(lab, 1).term};
+
+    (void)state;
+    lab_links(lab, "13");
+    assert_true(commits_at_once(lab, 1));
+    assert_true(commits_at_once(lab, 1));
+    assert_int_equal(tide__group_transfer(lab->replicas[1].core, 2, lab->now_ms), TIDE_OK);
+    result.log_index = lab->replicas[1].core->raft.last_index - 1;
+    lab_receive(lab, result);
+    assert_int_not_equal(lab->sent.type, TIDE__TIMEOUT_NOW);
+    result.log_index++;
+    lab_receive(lab, result);
+    assert_int_equal(lab->sent.type, TIDE__TIMEOUT_NOW);
+    lab_free(lab);
+}
+
 /* The only voter hears of another leader in term 7. Then it leads again. */
 static void test_patch_single__does_not_lead_in_the_term_of_another(void **state)
 {
@@ -1137,6 +1203,9 @@ int main(void)
         cmocka_unit_test(test_patch_own_term__refuses_a_change_before_the_barrier_is_committed),
         cmocka_unit_test(test_patch_retry__begins_each_further_round_with_a_pre_vote),
         cmocka_unit_test(test_change__is_sent_when_it_is_durable_on_the_leader),
+        cmocka_unit_test(test_two_changes__go_back_to_the_first_if_the_second_is_overwritten),
+        cmocka_unit_test(test_patch_trim__bears_the_probes_of_a_leader_that_hears_nothing),
+        cmocka_unit_test(test_transfer__waits_until_the_whole_log_is_acknowledged),
         cmocka_unit_test(test_late_vote__raises_no_term),
         cmocka_unit_test(test_second_leader__is_ignored),
         cmocka_unit_test(test_catch_up__promotes_a_standby_that_has_everything),

@@ -203,6 +203,8 @@ static void send_message(struct tide__group *group, const struct raft_message *f
     struct tide__payload **loaded = NULL;
     bool complete = true;
 
+    if (from->server_id == 0) /* It is a response to a leader that has been forgotten meanwhile. */
+        return;
     tide__message_from_raft(from, group->raft.id, &message);
     tide__patch_correct_vote_result(group, &message);
     tide__quiesce_mark(group, &message);

@@ -158,6 +158,63 @@ static int step_vote(struct tide__group *group, struct raft_event *event,
     return code;
 }
 
+static int copy_configuration(const struct raft_configuration *from, struct raft_configuration *to)
+{
+    int code = 0;
+
+    raft_configuration_init(to);
+    for (const struct raft_server *s = from->servers; code == 0 && s < from->servers + from->n; s++)
+        code = raft_configuration_add(to, s->id, s->address, s->role);
+    return code;
+}
+
+/* Processes entries. A leader appends a change only after it has committed the one before. So a
+ * follower that takes a second change must go back to the first if that is overwritten, although it
+ * has not applied it yet. */
+static int step_append(struct raft *raft, struct raft_event *event, struct raft_update *update)
+{
+    const struct raft_append_entries *append = &event->receive.message->append_entries;
+    const raft_index first = raft->configuration_uncommitted_index;
+    struct raft_configuration members;
+    int code;
+
+    if (first == 0 || append->prev_log_index < first || append->n_entries == 0 ||
+        append->entries[0].type != RAFT_CHANGE)
+        return raft_step(raft, event, update);
+    code = copy_configuration(&raft->configuration, &members);
+    if (code == 0) {
+        const raft_index second = append->prev_log_index + 1;
+
+        code = raft_step(raft, event, update);
+        if (raft->configuration_uncommitted_index == second) {
+            raft_configuration_close(&raft->configuration_committed);
+            raft->configuration_committed = members;
+            raft->configuration_committed_index = first;
+            return code;
+        }
+    }
+    raft_configuration_close(&members);
+    return code;
+}
+
+/* Processes a response to entries. libraft sends its only TimeoutNow at any acknowledgement of the
+ * transferee, which ignores it unless it has the whole log. */
+static int step_result(struct raft *raft, struct raft_event *event, struct raft_update *update)
+{
+    const struct raft_message *message = event->receive.message;
+    const bool is_early = raft->state == RAFT_LEADER && !raft->leader_state.transferring &&
+                          raft->leader_state.transferee == message->server_id &&
+                          message->append_entries_result.last_log_index < raft_last_index(raft);
+    int code;
+
+    if (is_early)
+        raft->leader_state.transferring = true;
+    code = raft_step(raft, event, update);
+    if (is_early && raft->state == RAFT_LEADER)
+        raft->leader_state.transferring = false;
+    return code;
+}
+
 uint64_t tide__libraft_next_term(const struct tide__group *group, uint64_t term)
 {
     const uint64_t now =
@@ -197,6 +254,11 @@ int tide__libraft_step(struct tide__group *group, struct raft_event *event,
              event->receive.message->server_id != raft->id &&
              tide__patch_enabled(group, TIDE__PATCH_ROLE))
         code = step_vote(group, event, update);
+    else if (event->type == RAFT_RECEIVE && event->receive.message->type == RAFT_APPEND_ENTRIES)
+        code = step_append(raft, event, update);
+    else if (event->type == RAFT_RECEIVE &&
+             event->receive.message->type == RAFT_APPEND_ENTRIES_RESULT)
+        code = step_result(raft, event, update);
     else
         code = raft_step(raft, event, update);
     if (tide__patch_enabled(group, TIDE__PATCH_COMMIT) && raft->commit_index < before->commit_index)

@@ -42,10 +42,12 @@ static bool differs(const struct tide__group *group, const struct tide__message 
 
 /* Returns whether a leader has sent only messages that end before the snapshot, for several
  * seconds. A leader with the same log would have sent a later one right after its election. Single
- * messages may just be late. */
+ * messages may just be late. So are the probes of a leader that hears no responses, whose commit
+ * index shows that its log is long enough. */
 static bool falls_short(struct tide__group *group, const struct tide__message *message)
 {
-    if (message->log_index + message->entry_count >= group->raft.snapshot_index) {
+    if (message->log_index + message->entry_count >= group->raft.snapshot_index ||
+        message->commit >= group->raft.snapshot_index) {
         group->short_term = 0;
         return false;
     }
