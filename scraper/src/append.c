@@ -252,7 +252,7 @@ static enum tide_err find_series(struct tide__appender *a, struct tide_slice tex
     if (*out == NULL && labels.count > 0 && !a->in.state->lacks_target_labels)
         a->in.state->lacks_target_labels = !has_all(labels, a->in.target);
     if (*out == NULL)
-        a->added += labels.count > 0 && !exceeds(a->kept + 1, a->in.job->samples_max);
+        a->added += labels.count > 0 && !exceeds(a->kept - a->repeated + 1, a->in.job->samples_max);
     return set_labels(a, key, labels, a->in.job->external_labels, out);
 }
 
@@ -361,7 +361,11 @@ enum tide_err tide__append_sample(struct tide__appender *a, const struct tide_ex
     is_repeated = s->is_tracked && !has_time; /* The first value stays. */
     tide__series_cache_see(&a->cache, s,
                            !has_time || (job->track_timestamps_staleness && !is_dropped));
-    if (labels_of(a, s).len == 0 || exceeds(++a->kept, job->samples_max) || is_repeated)
+    if (labels_of(a, s).len == 0)
+        return TIDE_OK;
+    a->kept++;
+    a->repeated += is_repeated;
+    if (is_repeated || exceeds(a->kept - a->repeated, job->samples_max))
         return TIDE_OK;
     if (is_dropped) {
         a->too_old++;
@@ -448,7 +452,7 @@ static enum tide_err read_more(struct tide__appender *a)
                                   : a->body->read_more(a->body, a->diag);
 
     if (err != TIDE_OK) /* Prometheus would not have begun to parse such a response. */
-        a->scraped = a->kept = a->added = 0;
+        a->scraped = a->kept = a->repeated = a->added = 0;
     return err == TIDE_OK ? tide__append_count_work(a, a->body->rest.len) : err;
 }
 
@@ -543,7 +547,7 @@ enum tide_err tide__append_begin(struct tide__appender *a, const struct tide__sc
     a->in = *in;
     a->seed =
         tide_hash_keyed(TIDE_MAP_KEY(in->job->fingerprint)); /* Other rules give other keys. */
-    a->scraped = a->kept = a->added = 0;
+    a->scraped = a->kept = a->repeated = a->added = 0;
     tide_buf_reset(&a->reports);
     if (a->arena == NULL)
         a->arena = tide_arena_new(0);
@@ -567,10 +571,10 @@ enum tide_err tide__append_body(struct tide__appender *a,
     if (err == TIDE_OK)
         err = tide__metadata_flush(a);
     a->body = NULL;
-    if (err == TIDE_OK && exceeds(a->kept, a->in.job->samples_max))
+    if (err == TIDE_OK && exceeds(a->kept - a->repeated, a->in.job->samples_max))
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
                             "sample limit exceeded: %llu samples, and sample_limit is %u",
-                            (unsigned long long)a->kept, a->in.job->samples_max);
+                            (unsigned long long)(a->kept - a->repeated), a->in.job->samples_max);
     if (err != TIDE_OK)
         roll_back(a);
     return err;

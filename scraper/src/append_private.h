@@ -86,7 +86,8 @@ struct tide__appender {
     enum tide_exposition_syntax syntax;
     uint64_t seed;
     uint64_t scraped, kept, added;
-    uint64_t too_old; /* Samples that were dropped for their age. */
+    uint64_t repeated; /* Kept lines that repeat a series. They do not count for sample_limit. */
+    uint64_t too_old;  /* Samples that were dropped for their age. */
     struct tide_diag *diag;
     bool has_body;
 };

@@ -237,7 +237,7 @@ class Config(unittest.TestCase):
 
     def test_numbers_are_whole(self):
         """`100k` must not be read as 100."""
-        for number in ("100k", "4.5", "0x10", "-1", "+1", "1e3", "many", "99999999999999999999"):
+        for number in ("100k", "4.5", "-1", "1e-3", ".nan", "many", "99999999999999999999"):
             for key in ("limits: {max_global_series_per_user: %s}", "query: {max_samples: %s}", "http: {threads: %s}"):
                 self.assert_refused(key % number, key.split("{")[1].split(":")[0], number, "is not a number from 0 to")
         self.assertEqual(

@@ -446,6 +446,11 @@ class Discovery(Test):
         self.expect(lambda: self.tide.now("h_sum", "p"), {"lone": 9, "cut": 1})
         self.expect(lambda: self.tide.now("h_bucket", "le"), {"1.0": 2})
 
+    def test_a_page_from_windows_with_a_repeated_line_and_a_quoted_name_is_up(self):
+        self.scripts["w"] = '\ufeff# TYPE "a\\"b" gauge\r\n{"a\\"b"} 1\r\nc 2\r\nc 2\r\n'
+        self.start(self.server.job("w", sample_limit=2))
+        self.expect(lambda: self.tide.now('{__name__=~"up|a.b|c"}', "__name__"), {"up": 1, 'a"b': 1, "c": 2})
+
     def test_metadata_follows_metric_relabeling(self):
         self.scripts["m"] = (
             "# HELP old_total Renamed.\n# TYPE old_total counter\nold_total 1\n"

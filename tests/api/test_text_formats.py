@@ -189,6 +189,19 @@ class Lines(unittest.TestCase):
         self.assertEqual(len(self.held("native", "both_bucket")), 2)
         self.assertEqual(self.held("native", "native_count")["native_count job=a"][0], "1")
 
+    def test_a_time_in_a_protobuf_message_is_in_milliseconds_whatever_its_size(self):
+        ms = int(time.time())
+        metric = field_bytes(2, field_double(1, 7.0)) + field_varint(6, ms)
+        message = field_bytes(1, b"early") + field_varint(3, 1) + field_bytes(4, metric)
+        reply = self.tide.request(
+            "POST",
+            "/metrics/job/a",
+            varint(len(message)) + message,
+            {"Content-Type": FAMILIES % "delimited", "X-Scope-OrgID": "early"},
+        )
+        self.assertIn(b"1970", reply.body)
+        self.assertEqual(self.tide.query("early", ms, "early"), [])
+
     def test_dropped_strings_are_reported(self):
         body = 'door state="open",angle=90\nlock state="shut"'
         self.assert_reports_ignored(2, b"fields with a string", "strings", "/write", body)

@@ -3,20 +3,24 @@
  * Source: Elasticsearch's documentation, "Bulk API". */
 #include "decoders_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/hex.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
+#include "tide/base/user_text.h"
 #include "tide/codec/json.h"
 
 #define TIME_FORMS "a time in ISO 8601 or a number since 1970"
 
-/* Gets the next line that is not empty, without its LF or CR LF. */
+/* Gets the next line that is not empty, without its LF or CR LF. Files that were joined have a byte
+ * order mark in further lines. */
 static bool next_line(const struct tide__logs_batch *batch, struct tide_slice *rest,
                       struct tide_slice *out)
 {
     while (rest->len > 0 && batch->base.err == TIDE_OK) {
         *out = tide_slice_split(rest, '\n');
         out->len -= out->len > 0 && out->ptr[out->len - 1] == '\r';
+        (void)tide_user_text(out);
         if (out->len > 0)
             return true;
     }
@@ -29,11 +33,8 @@ static bool next_line(const struct tide__logs_batch *batch, struct tide_slice *r
 static const struct tide_json_value *parse_object(struct tide__logs_batch *batch,
                                                   struct tide_slice line)
 {
-    const struct tide_slice byte_order_mark = TIDE_SLICE("\xef\xbb\xbf");
     const struct tide_json_value *root = NULL;
 
-    if (tide_slice_starts(line, byte_order_mark))
-        line = tide_slice_from(line, byte_order_mark.len);
     if (tide_slice_starts(tide_slice_trim(line), TIDE_SLICE("{")) &&
         tide_json_read(batch->base.json, line, &root, NULL) == TIDE_ERR_NO_MEMORY)
         tide__bulk_fail(&batch->base, TIDE_ERR_NO_MEMORY);
@@ -154,6 +155,8 @@ static struct tide_slice service_of(const struct tide__logs_batch *batch,
 {
     const struct tide_json_value *name = find_field(document, TIDE_SLICE("service.name"));
 
+    if (name == NULL) /* syslog-ng sends this. */
+        name = tide_json_member(document, TIDE_SLICE("PROGRAM"));
     return tide_json_is(name, TIDE_JSON_STRING) &&
                    name->as.text.len <= batch->base.rules.limits.label_value_bytes_max &&
                    tide_slice_is_utf8(name->as.text)
@@ -202,18 +205,40 @@ static bool is_compressed(struct tide_slice body)
     return false;
 }
 
+/* Returns whether a body is one JSON array of objects, and no lines that begin with a bracket. */
+static bool is_array(struct tide__logs_batch *batch, struct tide_slice body)
+{
+    const struct tide_json_value *root = NULL;
+    size_t at = 0;
+
+    for (const char *expected = "[{"; *expected != '\0'; expected++, at++) {
+        while (at < body.len && tide_is_one_of(body.ptr[at], " \t\r\n"))
+            at++;
+        if (at == body.len || body.ptr[at] != *expected)
+            return false;
+    }
+    return tide_json_read(batch->base.json, body, &root, NULL) != TIDE_ERR_INVALID;
+}
+
+/* Fails the request if its body has no lines of text. */
+static void check_body(struct tide__logs_batch *batch, struct tide_slice body)
+{
+    const char *why = tide_user_text(&body);
+
+    if (why == NULL && is_compressed(body))
+        why = "the body is compressed, but Content-Encoding does not say so";
+    if (why == NULL && is_array(batch, body))
+        why = "the body is a JSON array: send one object in each line";
+    if (why != NULL)
+        tide__bulk_fail(&batch->base, tide_diag_err(batch->base.diag, TIDE_ERR_INVALID, "%s", why));
+}
+
 void tide__logs_decode_lines(struct tide__logs_batch *batch, struct tide_slice body,
                              const struct tide__logs_params *params)
 {
     struct tide_slice line;
 
-    if (is_compressed(body)) {
-        tide__bulk_fail(
-            &batch->base,
-            tide_diag_err(batch->base.diag, TIDE_ERR_INVALID,
-                          "the body is compressed, but Content-Encoding does not say so"));
-        return;
-    }
+    check_body(batch, body);
     while (next_line(batch, &body, &line))
         (void)add_line(batch, line, parse_object(batch, line), params);
 }
@@ -316,6 +341,7 @@ void tide__logs_decode_bulk(struct tide__logs_batch *batch, struct tide_slice bo
     struct tide_buf *items = &batch->base.outcome->items;
     struct tide_slice line;
 
+    check_body(batch, body);
     for (size_t number = 1; next_line(batch, &body, &line); number++) {
         struct action action;
 

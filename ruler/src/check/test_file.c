@@ -524,6 +524,9 @@ enum tide_err tide__test_file_read(struct tide_slice text, const char *path,
     if (yaml.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     err = tide_yaml_open(&yaml, text, &root);
+    if (err == TIDE_OK && yaml.ignored_line != 0) /* Its tests would seem to pass. */
+        err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                            "%zu:1: the file must have only one YAML document", yaml.ignored_line);
     if (err == TIDE_OK)
         err = read_file(&yaml, root, out);
     tide_yaml_close(&yaml);

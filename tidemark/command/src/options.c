@@ -62,6 +62,14 @@ static bool add_text(struct tide_option_texts *to, const char *text)
     return true;
 }
 
+/* Returns whether a text is a date such as 20270107. As Unix seconds, it would be in 1970. */
+static bool is_compact_date(struct tide_slice text)
+{
+    int64_t number;
+
+    return tide_number_parse_i64(text, &number) && number >= 19700101 && number <= 20991231;
+}
+
 static bool read_value(const struct tide_option_row *row, const char *value)
 {
     const struct tide_slice text = tide_slice_str(value);
@@ -96,7 +104,7 @@ static bool read_value(const struct tide_option_row *row, const char *value)
         return tide_duration_parse_months(text, &whole) && whole > 0 &&
                (*(int64_t *)row->to = whole) > 0;
     case TIDE_OPTION_TIMESTAMP:
-        return tide_time_parse(text, row->to);
+        return !is_compact_date(text) && tide_time_parse(text, row->to);
     case TIDE_OPTION_FRACTION:
         return parse_fraction(text, row->to);
     case TIDE_OPTION_NUMBER:

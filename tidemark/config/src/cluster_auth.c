@@ -2,9 +2,9 @@
  * and what the holder of a certificate may call. */
 #include "resolve_private.h"
 
-#include "tide/base/file.h"
 #include "tide/base/listen.h"
 #include "tide/base/text.h"
+#include "tide/base/user_text.h"
 #include "tide/rpc/rpc.h"
 #include "tide/shardrpc/request_table.h"
 
@@ -38,12 +38,10 @@ static enum tide_err check_tokens(const struct tide_config *c, struct tide_diag 
     return TIDE_OK;
 }
 
-/* Appends the lines of a text that are not blank, without the line ends and the byte order mark of
- * an editor. Each ends with a newline, except the last. */
+/* Appends the lines of a text that are not blank, without their line ends. Each ends with a
+ * newline, except the last. */
 static void append_lines(struct tide_slice text, struct tide_buf *out)
 {
-    if (tide_slice_starts(text, TIDE_SLICE("\xef\xbb\xbf")))
-        text = tide_slice_from(text, 3);
     while (text.len > 0) {
         struct tide_slice line = tide_slice_split(&text, '\n');
 
@@ -64,7 +62,7 @@ static enum tide_err read_tokens(struct tide_config *c, struct tide_diag *diag)
     enum tide_err err = TIDE_OK;
 
     if (c->join_token_file != NULL)
-        err = tide_file_read(c->join_token_file, TOKEN_FILE_BYTES_MAX, &text, &cause);
+        err = tide_user_text_read(c->join_token_file, TOKEN_FILE_BYTES_MAX, &text, &cause);
     else if (variable != NULL)
         tide_buf_str(&text, variable);
     else

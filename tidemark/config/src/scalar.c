@@ -3,6 +3,8 @@
 
 #include "tide/base/number.h"
 #include "tide/cluster/map.h"
+#include "tide/codec/yaml.h"
+#include "tide/scraper/scraper.h"
 
 #include <arpa/inet.h>
 #include <inttypes.h>
@@ -68,8 +70,21 @@ static const char *parse_digits(const char *text, uint64_t *out)
     return text + len;
 }
 
-/* Unlike tide_units_parse_bytes(), it is exact above 2^53. It is also stricter, because older
- * versions in a cluster must be able to read every setting. */
+/* Reads a whole number, also as YAML writes it: 1_500_000, 1.5e+06. */
+static bool parse_integer(const char *text, uint64_t *out)
+{
+    const char *rest = parse_digits(text, out);
+    double number;
+
+    if (rest != NULL && *rest == '\0')
+        return true;
+    if (!tide_yaml_parse_number(tide_slice_str(text), &number) || !(number >= 0 && number < 0x1p53))
+        return false;
+    *out = (uint64_t)number;
+    return (double)*out == number;
+}
+
+/* Reads a size as in prometheus.yml. Whole numbers are exact above 2^53, too. */
 static bool parse_size(const char *text, uint64_t *out)
 {
     const char *unit = parse_digits(text, out);
@@ -82,7 +97,8 @@ static bool parse_size(const char *text, uint64_t *out)
         *out <<= 10 * i;
         return true;
     }
-    return false;
+    return parse_integer(text, out) ||
+           (tide_scrape_size_parse(tide_slice_str(text), out) && *out < UINT64_C(1) << 62);
 }
 
 void tide__config_number_write(enum config_type type, uint64_t number, struct tide_buf *out)
@@ -185,7 +201,6 @@ enum tide_err tide__config_scalar_parse(struct tide_config_value *value, struct 
 {
     static const char *const booleans[] = {"false", "true", NULL};
     const struct config_key *key = value->key;
-    const char *rest;
 
     /* A forgotten value must not select the default: that could delete data. */
     if (value->text[0] == '\0' && (key->properties & CONFIG_MAY_BE_EMPTY) == 0)
@@ -201,8 +216,7 @@ enum tide_err tide__config_scalar_parse(struct tide_config_value *value, struct 
     case CONFIG_BOOL:
         return parse_choice(value, booleans, diag);
     case CONFIG_INTEGER:
-        rest = parse_digits(value->text, &value->number);
-        if (rest != NULL && *rest == '\0' && value->number >= key->min &&
+        if (parse_integer(value->text, &value->number) && value->number >= key->min &&
             value->number <= tide__config_key_max(key))
             return TIDE_OK;
         return tide_diag_err(diag, TIDE_ERR_INVALID,

@@ -2,6 +2,7 @@
 
 #include "dashboard_schema_private.h"
 #include "tide/base/file.h"
+#include "tide/base/user_text.h"
 #include "tide/codec/yaml.h"
 
 #include <glob.h>
@@ -179,7 +180,7 @@ static enum tide_err read_file(const char *path, file_reader *read, json_t *list
 {
     struct tide_diag cause = {""};
     struct tide_buf text = {0};
-    enum tide_err err = tide_file_read(path, FILE_BYTES_MAX, &text, diag);
+    enum tide_err err = tide_user_text_read(path, FILE_BYTES_MAX, &text, diag);
 
     if (err == TIDE_OK && text.len > 0) {
         err = read(tide_buf_view(&text), list, &cause);

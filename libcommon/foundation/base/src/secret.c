@@ -1,6 +1,6 @@
 #include "tide/base/secret.h"
 
-#include "tide/base/file.h"
+#include "tide/base/user_text.h"
 
 enum tide_err tide_secret_read(const struct tide_secret *secret, size_t file_bytes_max,
                                struct tide_buf *out, struct tide_diag *diag)
@@ -16,7 +16,7 @@ enum tide_err tide_secret_read(const struct tide_secret *secret, size_t file_byt
     tide_buf_byte(&path, '\0');
     err = tide_buf_ok(&path);
     if (err == TIDE_OK)
-        err = tide_file_read((const char *)path.ptr, file_bytes_max, out, diag);
+        err = tide_user_text_read((const char *)path.ptr, file_bytes_max, out, diag);
     tide_buf_deinit(&path);
     return err;
 }

@@ -1,6 +1,7 @@
 #include "json_reader_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/user_text.h"
 
 /* A value takes two bytes at least, so simdjson stays within the limit on values up to this size.
  * The lenient parser stops at that limit, and takes the larger texts. */
@@ -44,9 +45,12 @@ enum tide_err tide__json_value_add(struct tide_json_reader *reader, enum tide_js
 enum tide_err tide_json_read(struct tide_json_reader *reader, struct tide_slice text,
                              const struct tide_json_value **out, struct tide_diag *diag)
 {
+    const char *why = tide_user_text(&text);
     enum tide_err err = TIDE_ERR_INVALID;
 
     reader->count = 0;
+    if (why != NULL)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "invalid JSON: %s", why);
     if (text.len > 0 && text.len <= STRICT_BYTES_MAX)
         err = tide__json_read_strict(reader, text);
     if (err == TIDE_ERR_INVALID)

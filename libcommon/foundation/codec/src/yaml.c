@@ -4,6 +4,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/base/user_text.h"
 
 #include <ctype.h>
 #include <math.h>
@@ -111,6 +112,13 @@ void tide_yaml_close(struct tide_yaml *yaml)
     yaml->parser = NULL;
 }
 
+/* Text that is copied from a web page has these, and nobody can see them. */
+static bool has_no_break_space(const yaml_node_t *node)
+{
+    return node->type == YAML_SCALAR_NODE &&
+           strstr((const char *)node->data.scalar.value, "\xc2\xa0") != NULL;
+}
+
 enum tide_err tide_yaml_fail(struct tide_yaml *yaml, const yaml_node_t *node, const char *format,
                              ...)
 {
@@ -120,8 +128,11 @@ enum tide_err tide_yaml_fail(struct tide_yaml *yaml, const yaml_node_t *node, co
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
-    return tide_diag_err(yaml->diag, TIDE_ERR_INVALID, "%zu:%zu: %s%s", node->start_mark.line + 1,
-                         node->start_mark.column + 1, yaml->where, text);
+    return tide_diag_err(yaml->diag, TIDE_ERR_INVALID, "%zu:%zu: %s%s%s", node->start_mark.line + 1,
+                         node->start_mark.column + 1, yaml->where, text,
+                         has_no_break_space(node)
+                             ? "; there is a no-break space (U+00A0), which is no blank for YAML"
+                             : "");
 }
 
 /* ---- Nodes ---- */
@@ -161,8 +172,11 @@ void tide_yaml_position(const yaml_node_t *node, size_t *line, size_t *column)
 /* Returns the offset of a mark of libyaml, which counts characters after the byte order mark. */
 static size_t offset_of(struct tide_slice text, yaml_mark_t mark)
 {
-    size_t at = tide_slice_starts(text, TIDE_SLICE("\xef\xbb\xbf")) ? 3 : 0;
+    struct tide_slice rest = text;
+    size_t at;
 
+    (void)tide_user_text(&rest);
+    at = text.len - rest.len;
     for (size_t i = 0; i < mark.index && at < text.len; i++)
         do
             at++;

@@ -37,6 +37,21 @@ static enum tide_err fail(const struct composer *c, yaml_mark_t mark, const char
                          mark.column + 1, why);
 }
 
+/* libyaml decodes ahead of its marks, so it has only the offset of such an error. */
+static enum tide_err fail_encoding(const struct composer *c, const yaml_parser_t *parser)
+{
+    size_t line = 1, column = 1;
+
+    for (size_t i = 0; i < parser->problem_offset; i++) {
+        const bool ends_line = parser->input.string.start[i] == '\n';
+
+        line += ends_line;
+        column = ends_line ? 1 : column + 1;
+    }
+    return tide_diag_err(c->yaml->diag, TIDE_ERR_INVALID, "%zu:%zu: %s; save the text as UTF-8",
+                         line, column, parser->problem);
+}
+
 /* Gets the next event. The caller deletes it, also after an error. */
 static enum tide_err next_event(const struct composer *c, yaml_event_t *out)
 {
@@ -46,6 +61,11 @@ static enum tide_err next_event(const struct composer *c, yaml_event_t *out)
         return TIDE_OK;
     if (parser->error == YAML_MEMORY_ERROR)
         return TIDE_ERR_NO_MEMORY;
+    if (parser->error == YAML_READER_ERROR)
+        return fail_encoding(c, parser);
+    if (parser->error == YAML_SCANNER_ERROR && parser->buffer.pointer < parser->buffer.last &&
+        *parser->buffer.pointer == '\t')
+        return fail(c, parser->problem_mark, "found a tab; YAML is indented with spaces");
     return fail(c, parser->problem_mark,
                 parser->problem == NULL ? "not valid YAML" : parser->problem);
 }

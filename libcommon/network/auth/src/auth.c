@@ -1,11 +1,13 @@
 #include "auth_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/text.h"
+#include "tide/base/user_text.h"
 #include "tide/base/worker.h"
 
 #include <openssl/crypto.h>
@@ -80,6 +82,38 @@ static bool is_public(struct tide_slice text)
            tide_slice_find(text, TIDE_SLICE("\"keys\"")) != SIZE_MAX;
 }
 
+/* An issuer may sign with the text of the file, or with its bytes, which may be random ones. So
+ * both are keys. */
+static enum tide_err read_secret(struct tide_slice file, struct tide_arena *arena,
+                                 struct tide__keys *out, struct tide_diag *diag)
+{
+    const struct tide_slice bytes = tide_slice_trim(file);
+    struct tide_slice text = file;
+    const char *why = tide_user_text(&text);
+
+    /* Random bytes can begin like UTF-16, but do not go on like it. */
+    if (why != NULL && file.len > 5 && file.ptr[2] * file.ptr[3] + file.ptr[4] * file.ptr[5] == 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "%s", why);
+    while (text.len > 0 && tide_is_one_of(text.ptr[text.len - 1], "\r\n"))
+        text.len--;
+    text = tide_slice_trim(text);
+    if (is_public(text))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the file holds a PEM key or a JWK set, not a secret: use keys_file");
+    if (bytes.len < TIDE__DIGEST_BYTES)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the secret has less than %u bytes",
+                             TIDE__DIGEST_BYTES);
+    out->list = tide_arena_new_array(arena, 2, sizeof(*out->list));
+    if (out->list == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    out->list[0].secret = tide_arena_copy(arena, bytes);
+    out->list[1].secret = tide_arena_copy(arena, text);
+    if (out->list[0].secret.len != bytes.len || out->list[1].secret.len != text.len)
+        return TIDE_ERR_NO_MEMORY;
+    out->count = text.len < bytes.len && text.len >= TIDE__DIGEST_BYTES ? 2 : 1;
+    return TIDE_OK;
+}
+
 static enum tide_err read_keys(struct state *state, struct tide__files *files, size_t i,
                                struct tide_diag *diag)
 {
@@ -93,21 +127,13 @@ static enum tide_err read_keys(struct state *state, struct tide__files *files, s
 
     issuer->settings = settings;
     if (err == TIDE_OK && has_secret) {
-        issuer->keys.list = tide_arena_new_array(state->arena, 1, sizeof(*issuer->keys.list));
-        if (issuer->keys.list == NULL)
-            return TIDE_ERR_NO_MEMORY;
-        issuer->keys.list[0].secret =
-            tide_arena_copy(state->arena, tide_slice_trim(tide_buf_view(&text)));
-        issuer->keys.count = 1;
-        if (is_public(issuer->keys.list[0].secret))
-            err =
-                tide_diag_err(&cause, TIDE_ERR_INVALID,
-                              "the file holds a PEM key or a JWK set, not a secret: use keys_file");
-        else if (issuer->keys.list[0].secret.len < TIDE__DIGEST_BYTES)
-            err = tide_diag_err(&cause, TIDE_ERR_INVALID, "the secret has less than %u bytes",
-                                TIDE__DIGEST_BYTES);
+        err = read_secret(tide_buf_view(&text), state->arena, &issuer->keys, &cause);
     } else if (err == TIDE_OK) {
-        err = tide__keys_read(tide_buf_view(&text), state->arena, &issuer->keys, &cause);
+        struct tide_slice keys = tide_buf_view(&text);
+        const char *why = tide_user_text(&keys);
+
+        err = why != NULL ? tide_diag_err(&cause, TIDE_ERR_INVALID, "%s", why)
+                          : tide__keys_read(keys, state->arena, &issuer->keys, &cause);
     }
     if (text.len > 0)
         OPENSSL_cleanse(text.ptr, text.len);

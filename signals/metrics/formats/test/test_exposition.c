@@ -79,6 +79,7 @@ static void test_exposition__samples(void **state)
     expect("x -1e400\nx -Infinity\nx 1e-400",
            "line 1: the value is not a number of type float64\nx -inf\nx 0\n");
     expect("\xef\xbb\xbfup 1", "up 1\n");
+    expect("\xff\xfeu", "line 1: the text is in UTF-16: save it as UTF-8\n");
     expect("\xef\xbb\xbf# TYPE up gauge\nup 1", "up is a gauge, , \nup 1\n");
     expect("x{a=\"}\\\"\\\\\\n\\t\"} 1", "x{a=\"}\\\"\\\\\\n\\\\t\"} 1\n");
     expect("{\"a.b\", \"c d\"=\"e\", f=\"\"} 1", "{\"a.b\", \"c d\"=\"e\"} 1\n");

@@ -242,13 +242,16 @@ static struct tide_slice unescape_help(struct tide_slice text, struct tide_buf *
 /* Reads the name of a metric family, which may be quoted. */
 static struct tide_slice cut_family(struct tide_slice *rest)
 {
-    const uint8_t *quote =
-        rest->len > 1 && rest->ptr[0] == '"' ? memchr(rest->ptr + 1, '"', rest->len - 1) : NULL;
     struct tide_slice name;
+    size_t end = 1;
 
-    if (quote == NULL)
+    if (!tide_slice_starts(*rest, TIDE_SLICE("\"")))
         return cut_word(rest);
-    name = tide__cut(rest, (size_t)(quote + 1 - rest->ptr));
+    while (end < rest->len && rest->ptr[end] != '"')
+        end += rest->ptr[end] == '\\' ? 2 : 1;
+    if (end >= rest->len)
+        return cut_word(rest);
+    name = tide__cut(rest, end + 1);
     skip_blanks(rest);
     return (struct tide_slice){name.ptr + 1, name.len - 2};
 }
@@ -383,19 +386,21 @@ enum tide_err tide_exposition_next(struct tide_exposition *in, struct tide_expos
 {
     *out = (struct tide_exposition_item){.is_metadata = false};
     *why = NULL;
-    if (in->line == 0 && in->syntax == TIDE_EXPOSITION_LENIENT)
-        tide__skip_bom(&in->rest);
+    if (in->line == 0 && (*why = tide__begin_text(&in->rest)) != NULL) {
+        in->line++;
+        return TIDE_ERR_INVALID;
+    }
     while (in->rest.len > 0) {
         struct tide_slice rest = in->rest;
-        struct tide_slice line = in->syntax == TIDE_EXPOSITION_LENIENT
-                                     ? tide_slice_trim(tide__cut_line(&rest))
-                                     : tide_slice_split(&rest, '\n');
+        struct tide_slice line = tide__cut_line(&rest);
         bool is_sample;
 
         /* Even a whole last line waits, because `# EOF` counts only at the end of the body. */
         if (in->has_more && rest.len == 0)
             break;
-        if (in->syntax == TIDE_EXPOSITION_TEXT)
+        if (in->syntax == TIDE_EXPOSITION_LENIENT)
+            line = tide_slice_trim(line);
+        else if (in->syntax == TIDE_EXPOSITION_TEXT)
             skip_blanks(&line);
         is_sample = line.len > 0 && line.ptr[0] != '#';
         in->has_ended = rest.len == 0 && tide_slice_eq(line, TIDE_SLICE("# EOF"));

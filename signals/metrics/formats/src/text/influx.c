@@ -165,8 +165,10 @@ static uint32_t line_ends(struct tide_slice text)
 
 enum tide_err tide_influx_next(struct tide_influx *in, const char **why)
 {
-    if (in->line == 0)
-        tide__skip_bom(&in->rest);
+    if (in->line == 0 && (*why = tide__begin_text(&in->rest)) != NULL) {
+        in->line++;
+        return TIDE_ERR_INVALID;
+    }
     while (in->rest.len > 0) {
         struct tide_slice after = in->rest, text = in->rest;
         const struct tide_slice line = tide_slice_trim(tide__cut_line(&after));

@@ -137,8 +137,11 @@ static bool put_sample(struct printer *p, const char *suffix, const char *label,
     }
     tide_buf_str(out, "} ");
     tide_buf_number(out, value, tide_number_format_g);
-    if (p->ts_ms != 0)
+    /* The reader takes a small integer for seconds, and refuses a huge one. */
+    if (p->ts_ms > INT32_MAX && p->ts_ms <= TIDE_TIME_MS_MAX)
         tide_buf_printf(out, " %lld", (long long)p->ts_ms);
+    else if (p->ts_ms != 0)
+        tide_buf_printf(out, " %.3f", (double)p->ts_ms / 1000);
     if (p->exemplar.len > 0 && !put_exemplar(p))
         return false;
     tide_buf_byte(out, '\n');

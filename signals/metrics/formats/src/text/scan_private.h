@@ -5,6 +5,7 @@
 #include "tide/base/number.h"
 #include "tide/base/slice.h"
 #include "tide/base/text.h"
+#include "tide/base/user_text.h"
 #include "tide/model/sample.h"
 
 #include <math.h>
@@ -28,11 +29,14 @@ static inline struct tide_slice tide__cut_line(struct tide_slice *rest)
     return line;
 }
 
-/* Cuts off the byte order mark with which some programs of Windows begin a file. */
-static inline void tide__skip_bom(struct tide_slice *rest)
+/* Begins a text. Returns why it cannot be read, and then leaves nothing of it. */
+static inline const char *tide__begin_text(struct tide_slice *rest)
 {
-    if (tide_slice_starts(*rest, TIDE_SLICE("\xef\xbb\xbf")))
-        *rest = tide_slice_from(*rest, 3);
+    const char *why = tide_user_text(rest);
+
+    if (why != NULL)
+        rest->len = 0;
+    return why;
 }
 
 /* Reads the value of a sample. Returns false if the text is not a number, or too large for a
