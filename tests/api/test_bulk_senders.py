@@ -39,6 +39,26 @@ def npm_senders():
     return folder
 
 
+def unpacked_syslog_ng():
+    """Returns a folder with Debian's syslog-ng and the libraries that it lacks here. It cannot be installed beside
+    rsyslog."""
+    folder = ROOT / "build/syslog-ng"
+    if not folder.exists():
+        wanted = ["syslog-ng-core", "syslog-ng-mod-http", "syslog-ng-scl"]
+        plan = subprocess.run(
+            ["apt-get", "install", "--simulate", "--no-install-recommends", *wanted], capture_output=True, text=True
+        )
+        if plan.returncode != 0:
+            raise unittest.SkipTest("apt has no syslog-ng here")
+        with tempfile.TemporaryDirectory(dir=folder.parent) as work:
+            packages = {*wanted, *re.findall(r"(?m)^Inst (\S+)", plan.stdout)}
+            subprocess.run(["apt-get", "download", *packages], cwd=work, check=True, capture_output=True)
+            for package in pathlib.Path(work).glob("*.deb"):
+                subprocess.run(["dpkg", "--extract", package, work + "/root"], check=True)
+            os.rename(work + "/root", folder)
+    return folder
+
+
 class Senders(unittest.TestCase):
     def setUp(self):
         self.folder = self.enterContext(tempfile.TemporaryDirectory(prefix="tidemark-senders-"))
@@ -118,27 +138,61 @@ class Senders(unittest.TestCase):
                 self.assertEqual([event[1:] for event in child.events], [("retry", {"attempt": 2})])
                 self.assertEqual([link[:2] for link in child.links], [(root.trace_id, root.span_id)])
 
+    def example(self, language):
+        page = (ROOT / "docs/how-to/sending-logs.md").read_text(encoding="utf-8")
+        text = re.search(r"```%s\n(.*?)```" % language, page, re.S)[1]
+        return re.sub(r'(?<=["/])tidemark\b', "127.0.0.1", text).replace("9009", str(self.tide.port))
+
+    def check_syslog(self, path):
+        """Sends lines whose words name another level than their severity, and a burst of equal ones."""
+        levels = ["fatal", "critical", "critical", "error", "warn", "info", "info", "debug"]
+        texts = ['I/O "failure" %d, see debug output and \\info' % n for n in range(len(levels))]
+        self.wait_for(lambda: os.path.exists(path))
+        began_ns = int(time.time()) * logs.S
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as syslog:
+            for severity, text in enumerate(texts):
+                syslog.sendto(b"<%d>mdadm[7]: %s" % (8 + severity, text.encode()), path)
+            for _ in range(1000):
+                syslog.sendto(b"<13>sshd: denied", path)
+
+        def entries(query):
+            return logs.entries(self.tide, query, began_ns - DAY_NS, began_ns + DAY_NS)
+
+        self.wait_for(lambda: len(entries('{service_name=~"sshd|mdadm"}')) >= 1000 + len(texts))
+        self.assertEqual(len(entries('{index="syslog", service_name="sshd"}')), 1000)
+        found = {}
+        for ns, line, labels in entries('{service_name="mdadm"} |= "I/O"'):
+            self.assertTrue(began_ns <= ns <= time.time_ns(), ns)
+            fields = json.loads(line)
+            found[fields.get("message", fields.get("MESSAGE")).strip()] = labels["detected_level"]
+        self.assertEqual(found, dict(zip(texts, levels)))
+
     def test_rsyslog_as_the_manual_configures_it(self):
         program = shutil.which("rsyslogd", path=os.environ["PATH"] + ":/usr/sbin")
         if program is None or not list(pathlib.Path("/usr/lib").glob("*/rsyslog/omelasticsearch.so")):
             self.skipTest("no rsyslog with omelasticsearch here")
-        example = re.search(
-            r"```rsyslog\n(.*?)```", (ROOT / "docs/how-to/sending-logs.md").read_text(encoding="utf-8"), re.S
-        )[1]
         path = self.folder + "/socket"
         pathlib.Path(self.folder, "rsyslog.conf").write_text(
             'module(load="imuxsock" SysSock.Use="off")\ninput(type="imuxsock" Socket="%s")\n' % path
-            + example.replace('"tidemark"', '"127.0.0.1"').replace("9009", str(self.tide.port))
+            + self.example("rsyslog")
         )
         self.start(program, "-n", "-i", "NONE", "-f", self.folder + "/rsyslog.conf", cwd=self.folder)
-        self.wait_for(lambda: os.path.exists(path))
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as syslog:
-            for line in LINES:
-                syslog.sendto(b"<13>test: " + line.encode(), path)
-        self.assertCountEqual(
-            [json.loads(line)["message"].strip() for _, line, _ in self.all_entries('{index="syslog"} |= "line "')],
-            LINES,
+        self.check_syslog(path)
+
+    def test_syslog_ng_as_the_manual_configures_it(self):
+        root, path = unpacked_syslog_ng(), self.folder + "/socket"
+        (block,) = root.glob("usr/share/syslog-ng/include/scl/elasticsearch/elastic-http.conf")
+        (modules,) = {module.parent for module in root.glob("usr/lib/**/libhttp.so")}
+        libraries = ":".join({str(library.parent) for library in root.glob("**/lib*.so.*")})
+        pathlib.Path(self.folder, "syslog-ng.conf").write_text(
+            '@version: current\n@include "%s"\nsource s_src { unix-dgram("%s"); };\n' % (block, path)
+            + self.example("syslog-ng")
         )
+        state = ["--%s=%s/%s" % (name, self.folder, name) for name in ("persist-file", "pidfile", "control")]
+        config = "--cfgfile=%s/syslog-ng.conf" % self.folder
+        program = ["env", "LD_LIBRARY_PATH=" + libraries, "no_proxy=*", root / "usr/sbin/syslog-ng"]
+        self.start(*program, "-F", "--no-caps", "--module-path=%s" % modules, config, *state, cwd=self.folder)
+        self.check_syslog(path)
 
 
 if __name__ == "__main__":

@@ -39,6 +39,7 @@ NOT_RUN = {
     r'provider = "oidc"': "is oauth2-proxy's, which tests/deploy/fleet.py runs with it",
     r"mimirtool |lokitool |apiVersion: 1|influxdb:|\[\[outputs\.influxdb": "belongs to a program that Debian 12 does not have",
     r"loki\.write |pipeline:|sinks:|output\.elasticsearch:": "belongs to a sender of logs that Debian 12 does not have",
+    r"destination d_tidemark": "is syslog-ng's, which tests/api/test_bulk_senders.py runs with it",
     r"module\(load=": "is rsyslog's, which tests/api/test_bulk_senders.py runs with it",
     r"tidemark demo ": "never ends; tests/api/test_demo.py runs it",
     r"tidemark logs --follow |curl -NG ": "never ends; tests/api/test_logs_query.py tests live tail",

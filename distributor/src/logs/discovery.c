@@ -54,6 +54,11 @@ static const struct spelling {
     {TEXT("critical"), TEXT("critical"), true}, {TEXT("information"), TEXT("info"), false},
     {TEXT("inf"), TEXT("info"), false},         {TEXT("dbg"), TEXT("debug"), false},
     {TEXT("wrn"), TEXT("warn"), false},         {TEXT("trc"), TEXT("trace"), false}};
+/* These count only in a field of a line. A label keeps them as they are. */
+static const struct spelling syslog_spellings[] = {{TEXT("emerg"), TEXT("fatal"), false},
+                                                   {TEXT("alert"), TEXT("critical"), false},
+                                                   {TEXT("crit"), TEXT("critical"), false},
+                                                   {TEXT("notice"), TEXT("info"), false}};
 
 /* Returns the index of a name in `fields`, or their number. */
 static size_t field_index(struct tide_slice name)
@@ -122,7 +127,7 @@ static block mark_prefixes(const uint8_t window[WINDOW_BYTES])
 #define IS(first, third) ((a == (first)) & (c == (third)))
     return ((b == 'a') & (IS('f', 't') | IS('w', 'r'))) |
            ((b == 'e') & (IS('d', 'b') | IS('l', 'v') | IS('s', 'v'))) |
-           ((b == 'r') & (IS('c', 'i') | IS('e', 'r') | IS('t', 'a'))) |
+           ((b == 'r') & (IS('c', 'i') | IS('e', 'r') | IS('p', 'i') | IS('t', 'a'))) |
            ((b == 'n') & IS('i', 'f')) | ((b == 'v') & IS('l', 'l'));
 #undef IS
 }
@@ -220,6 +225,9 @@ static struct tide_slice value_at(struct tide_slice line, size_t at, bool may_be
     skip_blanks(line, &at);
     is_quoted = skip(line, &at, '"');
     spelling = spelling_of(word_at(line, at));
+    for (size_t i = 0; spelling == NULL && i < COUNT(syslog_spellings); i++)
+        if (tide_equal_fold(word_at(line, at), syslog_spellings[i].word))
+            spelling = &syslog_spellings[i];
     if (spelling != NULL)
         return spelling->level;
     return may_be_number && is_json && !is_quoted ? level_of_pino(word_at(line, at)) : NONE;
@@ -267,6 +275,7 @@ static struct tide_slice level_of_line(struct tide_slice line)
     for (size_t at = find_prefix(line, 0); at < line.len; at = find_prefix(line, at + 1)) {
         const struct spelling *found;
         struct tide_slice word;
+        bool is_priority;
         /* log.level and log_level are found by their second word. */
         const size_t start = at >= 4 && memcmp(line.ptr + at - 4, "log", 3) == 0 &&
                                      (line.ptr[at - 1] == '.' || line.ptr[at - 1] == '_')
@@ -276,8 +285,11 @@ static struct tide_slice level_of_line(struct tide_slice line)
         if (!begins_word(line, start))
             continue;
         word = word_at(line, start);
-        if (field_index(word) < COUNT(fields)) {
-            const size_t depth = depth_at(line, start, &nesting);
+        /* Syslog has its severity there. Other programs mean something else, so a level goes first.
+         */
+        is_priority = tide_equal_fold(word, TIDE_SLICE("priority"));
+        if (is_priority || field_index(word) < COUNT(fields)) {
+            const size_t depth = depth_at(line, start, &nesting) + is_priority;
             const struct tide_slice level =
                 value_at(line, start + word.len, depth == 0 && field_index(word) == 0);
 
