@@ -19,7 +19,9 @@ struct tide__recent_slot {
 struct tide__recent_stripe {
     pthread_mutex_t
         lock; /* No other lock is taken under it, except that of tide_http_is_active(). */
-    struct tide__recent_slot *newer, *older;
+    /* The slots of the two halves alternate, so that one cache line has both places of a key. */
+    struct tide__recent_slot *_Atomic slots;
+    uint32_t newer; /* 0 or 1. */
     uint32_t count; /* The slots of the newer half that are in use. */
 };
 
@@ -31,6 +33,8 @@ struct tide__recent_slots {
 void tide__recent_slots_init(struct tide__recent_slots *slots);
 void tide__recent_slots_deinit(struct tide__recent_slots *slots);
 
+/* Begins to load the place of a key, which is seldom in a cache of the processor. */
+void tide__recent_prefetch(const struct tide__recent_slots *slots, uint64_t hash, uint64_t key);
 /* Locks the stripe of a hash, and makes room for a few slots. Returns NULL if there is no memory.
  */
 struct tide__recent_stripe *tide__recent_lock(struct tide__recent_slots *slots, uint64_t hash);

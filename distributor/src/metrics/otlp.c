@@ -193,8 +193,10 @@ static enum tide_err locate_delta(struct tide__otlp_stage *otlp, struct tide_otl
     const struct tide_hash128 key = fingerprint_key(sample->series.key);
     uint32_t high = 0, low = 0, equal_count = 0;
     const bool is_known = tide__ref_cache_get(s->options.cache, key, &high, &low);
-    enum tide_err err = locate(otlp, sample, !is_known, shard, ref);
+    enum tide_err err;
 
+    tide__delta_times_prefetch(s->options.delta_times, (uint64_t)high << 32 | low, sample->ts_ms);
+    err = locate(otlp, sample, !is_known, shard, ref);
     if (err != TIDE_OK)
         return err;
     if (!is_known) {
@@ -203,7 +205,10 @@ static enum tide_err locate_delta(struct tide__otlp_stage *otlp, struct tide_otl
         tide__ref_cache_put(s->options.cache, key, high, low);
     }
     /* Equal points of one request are no retries of each other. */
-    err = tide__stager_count(s, tide_hash128(TIDE_MAP_KEY(key), sample->delta_id), &equal_count);
+    /* The id is a hash, too. */
+    err = tide__stager_count(
+        s, (struct tide_hash128){key.hi ^ sample->delta_id, key.lo ^ sample->delta_id},
+        &equal_count);
     if (err == TIDE_OK)
         err = tide__delta_times_assign(s->options.delta_times, (uint64_t)high << 32 | low,
                                        sample->delta_id + equal_count, &sample->ts_ms);

@@ -42,6 +42,12 @@ static enum tide_err move(struct tide__recent_stripe *stripe, struct tide__recen
     return TIDE_ERR_LIMIT;
 }
 
+void tide__delta_times_prefetch(const struct tide__recent_slots *times, uint64_t series,
+                                int64_t ts_ms)
+{
+    tide__recent_prefetch(times, series, key_of(series, ts_ms, 0));
+}
+
 enum tide_err tide__delta_times_assign(struct tide__recent_slots *times, uint64_t series,
                                        uint32_t id, int64_t *ts_ms)
 {

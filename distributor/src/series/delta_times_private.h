@@ -15,6 +15,9 @@
 /* A delta moves by less than this. */
 #define TIDE__DELTA_SHIFT_MS_MAX 10000u
 
+/* Call this early, so that other work hides the wait for memory. */
+void tide__delta_times_prefetch(const struct tide__recent_slots *times, uint64_t series,
+                                int64_t ts_ms);
 /* Raises *ts_ms if another point of the series has that time. `series` is a hash of the series, and
  * `id` one of the point. Errors: TIDE_ERR_LIMIT, it would move too far; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__delta_times_assign(struct tide__recent_slots *times,
