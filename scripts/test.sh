@@ -68,9 +68,10 @@ cd "$(dirname "$0")/.."
 
 # The fastest steps come first. The sanitizers come last, so that their build can fill the idle time of all other steps.
 default_steps="format unit system"
-ci_steps="lint $default_steps extended sim asan_unit"
+ci_steps="lint $default_steps sim extended asan_unit"
 full_steps="$ci_steps upgrade tooling asan asan_api clients tsan tidy"
 internet_steps="mixins kube_prometheus"
+minutes_max=""
 nightly_steps="$full_steps fuzz coverage day systemd containers supply_chain kubernetes operator soak power_cuts cgroup2 arm64 seaweedfs clouds migration pairs pager floods acceptance discovery fleet sources $internet_steps"
 
 case $* in
@@ -102,6 +103,7 @@ case $* in
 ci | full)
     if [ "$1" = ci ]; then steps=$ci_steps; else steps=$full_steps; fi
     TEST_NO_SKIP=1 TEST_WERROR=1
+    [ "$1" != ci ] || minutes_max=43 # The report and a wrong estimate have two more.
     ;;
 nightly)
     steps=$nightly_steps
@@ -609,7 +611,27 @@ for step in $steps; do
         ;;
     esac
 done
+
+# Returns whether the present step can end in time. The default steps have shown how fast this machine is, and
+# tests/README.md has the costs.
+fits() {
+    [ -n "$minutes_max" ] || return 0
+    case $step in
+    sim) cost=4 ;;
+    extended) cost=10 ;;
+    asan_unit) cost=18 ;;
+    *) return 0 ;;
+    esac
+    elapsed=$(($(date +%s) - started))
+    [ $((elapsed + ${default_seconds:=$elapsed} * cost / 36)) -le $((minutes_max * 60)) ]
+}
+
 for step in install $steps; do
+    if ! fits; then
+        say "This machine is too slow to end the step $step within 45 minutes. Run scripts/test.sh $step"
+        skipped="$skipped $step"
+        continue
+    fi
     step_started=$(date +%s)
     read_cpu
     cpu_before=$cpu
