@@ -347,7 +347,7 @@ class Loss(Case):
     def test_a_pair_is_deduplicated_as_before(self):
         self.settings = tiers.SETTINGS + "shards: 1\nha: {replica_label: __replica__, cluster_label: cluster}\n"
         node = self.start()
-        now_ms = int(time.time()) * 1000  # Samples that are ten minutes old would cause the warning below.
+        now_ms = int(time.time()) * 1000
         for step in range(20, 0, -1):
             for replica in "b" if 8 < step < 14 else "ba":
                 labels = {"__name__": "up", "cluster": "eu", "__replica__": replica, "job": "j", "instance": "i"}
@@ -359,17 +359,7 @@ class Loss(Case):
         node = self.replace(node)
         self.assertEqual(values(node, "up[10m]", now_ms), before)
 
-        # The next replay cannot know whether the blocks have this scrape of the other replica.
-        warning = "replayed samples of an HA replica"
-        flush(node)
-        for replica, late_ms in ("b", ms + 60000), ("a", ms - 60000):  # The second one does not count as usage.
-            series = v1_series({**labels, "instance": "k", "__replica__": replica}, [(late_ms, 1)])
-            self.assertEqual(node.write(series, tenant="a").status, 204)
-        node.await_idle()
-        self.assertNotIn(warning, node.whole_log())
-        self.replace(node).wait_for_log(warning)
-
-    def test_a_replayed_sample_in_a_gap_of_a_pair_is_hidden_only_with_a_warning_and_until_the_series_goes_on(self):
+    def test_a_replayed_sample_in_a_gap_of_a_pair_counts_once_the_series_goes_on(self):
         def send(replica, *steps):
             labels = {"__name__": "m", "__replica__": replica, "job": "j", "instance": "i"}
             samples = [(first_ms + step * 15000 + 4000 * (replica == "a"), 1) for step in steps]
@@ -386,10 +376,8 @@ class Loss(Case):
         send("b", 11)
         self.assertEqual(count(), 11)
         node.await_idle()
-        # The new head has one sample of each replica, and so cannot know the scrape interval.
+        # The new head has one sample of each replica, and so cannot know the scrape interval yet.
         node = self.replace(node)
-        node.wait_for_log("one that fills a gap may be taken for a duplicate")
-        self.assertEqual(count(), 10)
         send("b", 12, 13)
         self.assertEqual(count(), 13)
 

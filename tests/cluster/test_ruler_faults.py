@@ -168,7 +168,9 @@ class RulerFaults(unittest.TestCase):
         """Waits until a function has nothing to complain about."""
         deadline, found = time.monotonic() + TIMEOUT_S, ["nothing was looked at"]
         while found:
-            self.assertLess(time.monotonic(), deadline, "%d complaints: %s" % (len(found), "\n".join(found[:5])))
+            if time.monotonic() > deadline:
+                self.cluster.show_logs()
+                self.fail("%d complaints: %s" % (len(found), "\n".join(found[:5])))
             time.sleep(1)
             try:
                 found = faulty()

@@ -408,7 +408,7 @@ static bool peek_oldest(struct tide_slice push, int64_t *oldest_ms)
     case TIDE_PUSH_SCRAPED:
     case TIDE_PUSH_HA_KEPT:
         return tide_push_peek_oldest(push, oldest_ms);
-    default: /* Of samples that raise others, the larger one wins in blocks, too. */
+    default: /* Among samples that raise others, the larger one wins in blocks, too. */
         *oldest_ms = INT64_MAX;
         return true;
     }
