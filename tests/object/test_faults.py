@@ -14,6 +14,7 @@ from object_store import (
     change_answer,
     change_request,
     cut_answer,
+    head,
     lose_answer,
     refuse,
     say,
@@ -229,11 +230,15 @@ class Faults(unittest.TestCase):
                 self.ok(answer)
                 self.check(name, content)
         self.proxy.next("POST", None, gone)
+        content, answer = self.put("begun-again", 2 * PART + 1)
+        self.ok(answer)
+        self.check("begun-again", content)
+        self.proxy.next("POST", *3 * [None, gone])
         self.assertEqual(self.put("never", 2 * PART + 1)[1].status, "UNAVAILABLE")
 
     def test_an_upload_that_fails_leaves_nothing(self):
         denied = say(403, b"<Error><Code>AccessDenied</Code><Message>No.</Message></Error>")
-        for faults in ([None, None, denied], [None, with_header("ETag", '"%032x"' % 7)]):
+        for faults in ([None, None, denied], [None, with_header("ETag", "")]):
             with self.subTest(faults=len(faults)):
                 before = len(self.proxy.seen("DELETE"))
                 self.proxy.next("PUT", *faults)
@@ -253,10 +258,41 @@ class Faults(unittest.TestCase):
         ):
             with self.subTest(size=size, method=method):
                 self.proxy.next(method, fault)
+                self.proxy.next("GET", change_answer(lambda status, headers, body: (status, headers, body[::-1])))
                 answer = self.put("spoiled", size)[1]
                 self.assertEqual(answer.status, "IO")
                 self.assertIn("checksum of the uploaded data", answer.text)
                 self.assertEqual(self.store.objects(), {})
+
+    def test_an_intact_object_with_another_etag_stays(self):
+        for name, size, method, fault in (
+            ("whole", 100, "PUT", with_header("ETag", '"%032x"' % 7)),
+            ("joined", 2 * PART + 1, "HEAD", with_header("ETag", '"%032x-3"' % 7)),
+        ):
+            with self.subTest(name=name):
+                self.proxy.next(method, fault)
+                content, answer = self.put(name, size)
+                self.ok(answer)
+                self.check(name, content)
+        self.assertEqual(self.proxy.seen("DELETE"), [])
+
+    def test_a_server_that_joins_parts_slowly_is_waited_for(self):
+        def join_slowly(client, request, ask):
+            status, _, body = ask()
+            client.sendall(head(status, [("Content-Length", len(body) + 5), ("x-amz-request-id", 1)]) + body)
+            for _ in range(5):
+                time.sleep(2)
+                client.sendall(b" ")
+
+        self.reopen(stall_ms=4000)
+        self.proxy.next("POST", None, join_slowly)
+        self.ok(self.put("slow", 2 * PART + 1)[1])
+        self.assertEqual(len([each for each in self.proxy.seen("POST") if "uploadId" in each.path]), 1)
+
+    def test_the_region_of_the_bucket_is_named(self):
+        moved = b"<Error><Code>PermanentRedirect</Code></Error>"
+        self.proxy.next("PUT", say(301, moved, **{"x-amz-bucket-region": "ap-south-1"}))
+        self.assertRegex(self.put("elsewhere", 1)[1].text, "in the region ap-south-1, not us-east-1.*PermanentRedirect")
 
     def test_digests_of_other_kinds_are_not_compared(self):
         encrypted = change_answer(

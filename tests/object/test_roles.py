@@ -200,6 +200,25 @@ class Roles(unittest.TestCase):
                     ["session-1", "session-2"],
                 )
 
+    def test_the_first_keys_are_waited_for(self):
+        for role in self.service.roles:
+            with self.subTest(role=role):
+                self.service.answers = [503]
+                store = self.open(role)
+                self.use(store)
+                self.assertEqual(store.close(), 0)
+
+    def test_a_renewal_is_waited_for_if_the_old_keys_are_refused(self):
+        def refuse_first_keys(client, request, ask):
+            is_old = request.headers["x-amz-security-token"] == "session-1"
+            return (say(403, EXPIRED) if is_old else say(200, ETag='"new"'))(client, request, ask)
+
+        self.service.answers = [{}, 503]
+        store = self.open("container")
+        self.proxy.always["PUT"] = refuse_first_keys
+        self.assertEqual(store.put("a", folder + "/source"), ("ok", ""))
+        self.assertEqual(store.close(), 0)
+
     def test_a_server_that_refuses_all_keys_does_not_cause_endless_renewals(self):
         store = self.open("machine", deadline_ms=5000)
         self.proxy.always["PUT"] = say(403, EXPIRED)
@@ -225,8 +244,8 @@ class Roles(unittest.TestCase):
         ):
             for role in self.service.roles:
                 with self.subTest(answer=str(answer)[:99], role=role):
-                    self.service.answers = [answer]
-                    store = self.open(role)
+                    self.service.answers = 5 * [answer]
+                    store = self.open(role, deadline_ms=300)
                     self.assertEqual(store.close(), 1)
                     self.assertEqual(store.opened.status, status, store.opened.text)
                     self.assertIn(text, store.opened.text)

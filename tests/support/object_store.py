@@ -22,6 +22,8 @@ TOOL = os.environ.get("OBJECT_TOOL", "build/release/bin/object_tool")
 SERVER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "s3_server.py")
 KEYS = {"AWS_ACCESS_KEY_ID": "test:tester", "AWS_SECRET_ACCESS_KEY": "testing"}
 CLOUDS = ("AWS_", "AZURE_", "GOOGLE_", "GCE_")
+# Hides the files in which the tools of the clouds keep the credentials of whoever runs the tests.
+NO_LOGINS = dict.fromkeys(("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "CLOUDSDK_CONFIG"), os.devnull)
 Answer = collections.namedtuple("Answer", "status text")
 
 
@@ -32,7 +34,8 @@ class Store:
     def __init__(self, url, env=None, log=None, **options):
         words = ["%s=%s" % option for option in options.items()]
         environment = {name: value for name, value in os.environ.items() if not name.upper().startswith(CLOUDS)}
-        environment.update(KEYS, no_proxy="*", **(env or {}))
+        environment.update(KEYS, no_proxy="*", **NO_LOGINS)
+        environment.update(env or {})
         self.process = subprocess.Popen(
             [TOOL, url, *words], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True, env=environment
         )

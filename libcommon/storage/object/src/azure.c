@@ -25,13 +25,66 @@ static int decode_key(const char *text, uint8_t out[KEY_BYTES_MAX])
     return EVP_DecodeBlock(out, (const uint8_t *)text, (int)len) - (int)(len - strcspn(text, "="));
 }
 
+/* Returns the variable NAME_ACCOUNT, with the account in upper case, or `other`. */
+static const char *setting_of_account(const char *name, const char *account, const char *other)
+{
+    char variable[128];
+
+    snprintf(variable, sizeof(variable), "%s_%s", name, account);
+    for (char *at = variable; *at != '\0'; at++)
+        if (*at >= 'a' && *at <= 'z')
+            *at = (char)(*at - 'a' + 'A');
+    return tide__setting(NULL, variable, other);
+}
+
+/* Returns the part of an endpoint that is the name of an account, or an empty text. Azure has it at
+ * the beginning of the host, and an emulator, whose host is an address or one word, as the path. */
+static struct tide_slice account_in(const char *endpoint)
+{
+    const char *scheme_end = endpoint != NULL ? strstr(endpoint, "://") : NULL;
+    const char *host = scheme_end != NULL ? scheme_end + strlen("://") : "";
+    const struct tide_slice name = {(const uint8_t *)host, strcspn(host, ":/")};
+    const char *path = strchr(host, '/');
+
+    if (tide_slice_find(name, TIDE_SLICE(".blob.core.")) != SIZE_MAX ||
+        tide_slice_ends(name, TIDE_SLICE(".blob.storage.azure.net")))
+        return (struct tide_slice){name.ptr, strcspn(host, ".")};
+    if (path != NULL && (strspn(host, "0123456789.") == name.len || strcspn(host, ".") >= name.len))
+        return (struct tide_slice){(const uint8_t *)path + 1, strcspn(path + 1, "/")};
+    return TIDE_SLICE("");
+}
+
+/* Gets the key of the bucket's account, or NULL, and returns its endpoint, or NULL if there is no
+ * memory. The variables without an account in their name are those of AZURE_STORAGE_ACCOUNT, or of
+ * the account in the endpoint. Only if neither names one are they used for any account. */
+static const char *find_account(struct tide__bucket *bucket, const char **key)
+{
+    const char *account = bucket->account;
+    const char *shared = tide__setting(NULL, "AZURE_STORAGE_SERVICE_ENDPOINT", NULL);
+    const char *chosen = tide__setting(NULL, "AZURE_STORAGE_ACCOUNT", NULL);
+    const char *own = setting_of_account("AZURE_STORAGE_SERVICE_ENDPOINT", account, NULL);
+    const struct tide_slice named = account_in(shared);
+    const struct tide_slice owner = chosen != NULL ? tide_slice_str(chosen) : named;
+    const bool is_owner = owner.len == 0 || tide_slice_eq(owner, tide_slice_str(account));
+
+    *key = setting_of_account("AZURE_STORAGE_KEY", account,
+                              is_owner ? tide__setting(NULL, "AZURE_STORAGE_KEY", NULL) : NULL);
+    if (own != NULL)
+        return own;
+    if (shared != NULL && is_owner)
+        return shared;
+    if (named.len > 0) /* The other account is in the same cloud. */
+        return tide_arena_printf(bucket->strings, "%.*s%s%s",
+                                 (int)((const char *)named.ptr - shared), shared, account,
+                                 (const char *)named.ptr + named.len);
+    return tide_arena_printf(bucket->strings, "https://%s.blob.core.windows.net", account);
+}
+
 static enum tide_err configure(struct tide__bucket *bucket,
                                const struct tide_objects_options *options, struct tide_diag *diag)
 {
-    const char *key = tide__setting(NULL, "AZURE_STORAGE_KEY", NULL);
-    const char *endpoint = tide__setting(
-        NULL, "AZURE_STORAGE_SERVICE_ENDPOINT",
-        tide_arena_printf(bucket->strings, "https://%s.blob.core.windows.net", bucket->account));
+    const char *key = NULL;
+    const char *endpoint = find_account(bucket, &key);
     const enum tide_err err = tide__bucket_endpoint(bucket, &endpoint, diag);
     uint8_t decoded[KEY_BYTES_MAX];
 

@@ -2,10 +2,14 @@
 #include "bucket_private.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
 /* If the server is down when a process starts, it should report that soon. */
 #define CHECK_DEADLINE_MS 15000
+/* An upload begins at most so often. Each time may send the whole object, so it is not repeated
+ * until a deadline as a request is. */
+#define UPLOADS_MAX 3u
 #define PAGE_OBJECTS 1000
 /* Keys have up to 1,024 bytes; the rest of an element has some hundred. */
 #define PAGE_BYTES_MAX ((size_t)8 << 20)
@@ -123,6 +127,21 @@ enum tide_err tide__read_part(const struct tide_blob *blob, uint64_t offset, siz
     return bytes == 0 ? TIDE_OK : blob->read(blob->context, offset, bytes, out, diag);
 }
 
+enum tide_err tide__bucket_upload(struct tide__bucket *bucket, const char *name,
+                                  const struct tide_blob *content, struct tide_diag *diag)
+{
+    for (uint32_t uploads = 1;; uploads++) {
+        struct tide_diag why = {""};
+        const enum tide_err err = bucket->service->put(bucket, name, content, &why);
+
+        if (err == TIDE_OK)
+            return TIDE_OK;
+        if (err != TIDE_END || uploads == UPLOADS_MAX)
+            return tide_diag_err(diag, err == TIDE_END ? TIDE_ERR_UNAVAILABLE : err, "%s",
+                                 why.text);
+    }
+}
+
 static enum tide_err bucket_put(struct tide_objects *objects, const char *name, const char *path,
                                 struct tide_diag *diag)
 {
@@ -131,7 +150,7 @@ static enum tide_err bucket_put(struct tide_objects *objects, const char *name, 
     enum tide_err err = tide_blob_open_file(path, &file, diag);
 
     if (err == TIDE_OK)
-        err = bucket->service->put(bucket, name, &file, diag);
+        err = tide__bucket_upload(bucket, name, &file, diag);
     tide_blob_close(&file);
     return err;
 }
@@ -145,7 +164,7 @@ static enum tide_err bucket_copy(struct tide_objects *objects, const char *from,
 
     if (err == TIDE_OK)
         err = bucket->service->copy != NULL ? bucket->service->copy(bucket, from, &source, to, diag)
-                                            : bucket->service->put(bucket, to, &source, diag);
+                                            : tide__bucket_upload(bucket, to, &source, diag);
     tide_blob_close(&source);
     return err;
 }
@@ -293,7 +312,8 @@ const struct tide_objects_backend tide__bucket_backend = {.put = bucket_put,
 enum tide_err tide__bucket_check_access(struct tide__bucket *bucket, struct tide_diag *diag)
 {
     struct tide__bucket_page page = {0};
-    enum tide_err err = get_page(bucket, "", 1, CHECK_DEADLINE_MS, &page, diag);
+    enum tide_err err =
+        get_page(bucket, "", 1, tide_min_i64(bucket->deadline_ms, CHECK_DEADLINE_MS), &page, diag);
 
     tide_buf_deinit(&page.objects);
     tide_buf_deinit(&page.next);

@@ -121,6 +121,8 @@ void tide__credentials_release(struct tide__bucket *bucket, struct tide__credent
 /* Called when the server says that keys have expired. Returns whether the next call of
  * tide__credentials_get() may get others. */
 bool tide__credentials_refused(struct tide__bucket *bucket, struct tide__credentials *keys);
+/* Returns whether the last renewal has failed in a way that may pass, and then adds why to diag. */
+bool tide__credentials_are_late(struct tide__bucket *bucket, struct tide_diag *diag);
 
 /* ---- credentials_fetch.c ---- */
 
@@ -136,6 +138,8 @@ struct tide__fetch {
     struct tide_buf header;   /* Empty, or one header, NUL-terminated. */
     struct tide_buf form;     /* Body of a POST. */
     struct tide_buf response; /* NUL-terminated after a call. */
+    char secret[17];          /* The beginning of the secret that the request has, or "". */
+    bool may_be_updating;     /* The service documents 404 and 410 as transient. */
 };
 
 /* Calls bucket->fetch_keys. */
@@ -143,9 +147,11 @@ TIDE_CHECK_RESULT enum tide_err tide__fetch_credentials(struct tide__bucket *buc
                                                         struct tide__credentials **out,
                                                         struct tide_diag *diag);
 /* Sends a request: a POST to a token service, any other to a service of this machine. Errors name
- * the URL, but only the error code of the response, because it may contain secrets. */
+ * the URL, the service's error code, and its reason unless that quotes fetch->secret. */
 TIDE_CHECK_RESULT enum tide_err tide__fetch_call(struct tide__fetch *fetch, const char *method,
                                                  struct tide_diag *diag);
+/* Notes a secret that the request has, so that no error repeats it. */
+void tide__fetch_hide(struct tide__fetch *fetch, const char *secret);
 /* Sets buf to two texts and a NUL. Of two slashes where they meet it keeps one. */
 void tide__fetch_text(struct tide_buf *buf, const char *first, const char *second);
 /* Returns whether a text can be a key or a token in a header: printable ASCII without blanks. */
@@ -156,8 +162,26 @@ void tide__token_trim(char *text);
 TIDE_CHECK_RESULT enum tide_err tide__token_read(const char *path, struct tide_buf *out,
                                                  struct tide_diag *diag);
 
+/* ---- s3_profile.c ---- */
+
+/* What the files of Amazon's tools say about the chosen profile. NULL: it is not set. */
+struct tide__s3_profile {
+    const char *name;
+    const char *access_key, *secret_key, *token, *region, *endpoint;
+    const char *unsupported; /* A setting for a way to get keys that we do not have. */
+    bool is_missing;         /* AWS_PROFILE names it, but no readable file has it. */
+};
+
+/* Reads the profile into `strings`. Files that cannot be opened count as empty. Errors:
+ * TIDE_ERR_INVALID, one is no text; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__s3_profile_read(struct tide_arena *strings,
+                                                      struct tide__s3_profile *out,
+                                                      struct tide_diag *diag);
+
 /* ---- s3_iam_role.c, oauth.c ---- */
 
+/* Returns the domain of Amazon's services in a region. */
+const char *tide__s3_domain(const char *region);
 /* Determines from the environment the provider of keys. TIDE__S3_ROLE_NONE: there is none. */
 enum tide__s3_role tide__s3_find_role(const struct tide__bucket *s3);
 /* These implement tide__bucket.fetch_keys. */
@@ -251,6 +275,11 @@ TIDE_CHECK_RESULT enum tide_err tide__bucket_check_access(struct tide__bucket *b
 /* Implements tide__service.stat with a HEAD request. */
 enum tide_err tide__bucket_head(struct tide__bucket *bucket, const char *name,
                                 struct tide__bucket_response *out, struct tide_diag *diag);
+/* Calls tide__service.put, and again if the server has ended the upload. Errors: those of
+ * tide_objects_put(). */
+TIDE_CHECK_RESULT enum tide_err tide__bucket_upload(struct tide__bucket *bucket, const char *name,
+                                                    const struct tide_blob *content,
+                                                    struct tide_diag *diag);
 /* Replaces the content of `out` by up to so many bytes of a blob. */
 TIDE_CHECK_RESULT enum tide_err tide__read_part(const struct tide_blob *blob, uint64_t offset,
                                                 size_t bytes, struct tide_buf *out,
@@ -306,7 +335,8 @@ struct tide__service {
     void (*page_query)(const char *prefix, const char *token, int objects_max,
                        struct tide_buf *out);
     enum tide_err (*read_page)(struct tide_slice body, struct tide__bucket_page *page);
-    /* Uploads an object, and has its checksum verified. */
+    /* Uploads an object, and has its checksum verified. Returns TIDE_END with diag if the upload
+     * must begin again. */
     enum tide_err (*put)(struct tide__bucket *bucket, const char *name,
                          const struct tide_blob *content, struct tide_diag *diag);
     /* Copies `source`, the object `from`. NULL: it is downloaded and uploaded. */

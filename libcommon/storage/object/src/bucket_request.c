@@ -376,6 +376,21 @@ static bool keys_expired(const char *method, const struct tide_http_client_respo
     return false;
 }
 
+/* Adds the bucket's region to an error, if the request was made for another one. */
+static void name_region(const struct tide__bucket *bucket, struct tide_http_client *client,
+                        struct tide_diag *diag)
+{
+    const char *region = tide_http_client_header(client, "x-amz-bucket-region");
+    const struct tide_diag why = *diag;
+
+    if (bucket->region == NULL || !tide__token_is_plain(region) ||
+        strcmp(region, bucket->region) == 0)
+        return;
+    diag->text[0] = '\0';
+    tide_diag_set(diag, "the bucket is in the region %.40s, not %s: set that, or AWS_REGION. %s",
+                  region, bucket->region, why.text);
+}
+
 /* ---- Attempts ---- */
 
 static enum tide_err transfer(const struct prepared *p, const struct tide__message *message,
@@ -450,8 +465,13 @@ static enum tide_err try_once(const struct prepared *prepared, struct tide__cred
         response->has_error_code = has_error_code(client, &http);
         if (err == TIDE_OK && response->may_be_from_gateway)
             err = judge_origin(request, client, http.status, again, diag);
-        if (err == TIDE_ERR_IO && keys_expired(request->method, &http))
-            *again = tide__credentials_refused(prepared->bucket, keys);
+        if (err == TIDE_ERR_IO)
+            name_region(prepared->bucket, client, diag);
+        if (err == TIDE_ERR_IO && keys_expired(request->method, &http)) {
+            if (tide__credentials_are_late(prepared->bucket, diag))
+                err = TIDE_ERR_UNAVAILABLE;
+            *again = tide__credentials_refused(prepared->bucket, keys) || err != TIDE_ERR_IO;
+        }
         if (!*again) {
             note_response(prepared->bucket);
             tide__bucket_clear_failure(prepared->bucket);
@@ -523,10 +543,14 @@ static enum tide_err try_with_keys(const struct prepared *prepared,
     struct tide__credentials *keys = NULL;
     enum tide_err err = tide__credentials_get(bucket, prepared->deadline_ms, &keys, diag);
 
-    /* Without keys the call fails at once, so that a process without them starts quickly. */
-    *again = false;
+    if (err != TIDE_OK && is_canceled(prepared))
+        err = TIDE_ERR_CANCELED;
+    /* A provider of keys that is away is waited for like the bucket itself. */
+    *again = err == TIDE_ERR_UNAVAILABLE;
+    if (*again)
+        tide__bucket_note_failure(bucket);
     if (err != TIDE_OK)
-        return is_canceled(prepared) ? TIDE_ERR_CANCELED : err;
+        return err;
     err = try_once(prepared, keys, response, again, diag);
     tide__credentials_release(bucket, keys);
     if (is_doubtful(prepared->request, response, err))

@@ -149,3 +149,19 @@ bool tide__credentials_refused(struct tide__bucket *bucket, struct tide__credent
     pthread_mutex_unlock(&bucket->keys_lock);
     return others;
 }
+
+bool tide__credentials_are_late(struct tide__bucket *bucket, struct tide_diag *diag)
+{
+    const struct tide_diag refusal = *diag;
+    bool is_late;
+
+    pthread_mutex_lock(&bucket->keys_lock);
+    is_late = bucket->keys_failures > 0 && bucket->keys_err == TIDE_ERR_UNAVAILABLE;
+    if (is_late) {
+        diag->text[0] = '\0';
+        tide_diag_set(diag, "the credentials cannot be renewed: %s. The old ones get %s",
+                      bucket->keys_why.text, refusal.text);
+    }
+    pthread_mutex_unlock(&bucket->keys_lock);
+    return is_late;
+}

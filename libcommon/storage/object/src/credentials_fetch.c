@@ -2,11 +2,14 @@
 #include "bucket_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/file.h"
 #include "tide/base/log.h"
+#include "tide/base/user_text.h"
+
+#include <jansson.h>
+#include <stdio.h>
 
 #define TOKEN_BYTES_MAX 16384u
-/* Outside of a cloud nothing responds, and a process should start quickly there. */
+/* Outside of a cloud nothing responds, and the log should say that soon. */
 #define METADATA_MS 2000
 #define METADATA_CONNECT_MS 1000
 #define TOKEN_SERVICE_MS 5000
@@ -41,6 +44,55 @@ static enum tide_err check_canceled(void *context, bool has_progressed)
                                                                          : TIDE_OK;
 }
 
+/* Copies the first of two members that is a string. */
+static void copy_member(const json_t *json, const char *name, const char *other, char *out,
+                        size_t out_bytes)
+{
+    const char *text = json_string_value(json_object_get(json, name));
+
+    if (text == NULL)
+        text = json_string_value(json_object_get(json, other));
+    if (text != NULL)
+        snprintf(out, out_bytes, "%s", text);
+}
+
+/* Ends a text before its first byte that is not printable ASCII. */
+static void cut_at_control(char *text)
+{
+    while (*text >= ' ' && *text <= '~')
+        text++;
+    *text = '\0';
+}
+
+/* Returns the error for a response other than 200. Its reason is in XML from STS, and in JSON from
+ * all others. Source: RFC 6749, section 5.2. */
+static enum tide_err judge_refusal(const struct tide__fetch *fetch,
+                                   const struct tide_http_client_response *response,
+                                   struct tide_diag *diag)
+{
+    const struct tide_slice body = response->error_body;
+    const int status = response->status;
+    json_t *json = json_loadb((const char *)body.ptr, body.len, 0, NULL);
+    char code[64] = "", reason[512] = "";
+    bool may_pass = tide_http_status_is_retryable(status) ||
+                    (fetch->may_be_updating && (status == 404 || status == 410));
+
+    tide__xml_element(body, "ErrorResponse/Error/Code", code, sizeof(code));
+    tide__xml_element(body, "ErrorResponse/Error/Message", reason, sizeof(reason));
+    copy_member(json, "error", "code", code, sizeof(code));
+    copy_member(json, "error_description", "message", reason, sizeof(reason));
+    json_decref(json);
+    cut_at_control(code);
+    cut_at_control(reason);
+    if (fetch->secret[0] != '\0' && strstr(reason, fetch->secret) != NULL)
+        reason[0] = '\0';
+    /* STS sends these with status 400. */
+    may_pass |= strcmp(code, "IDPCommunicationError") == 0 || strcmp(code, "Throttling") == 0;
+    return tide_diag_err(diag, may_pass ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_IO, "%s: HTTP %d%s%s%s%s",
+                         tide_log_url((const char *)fetch->url.ptr), status,
+                         code[0] != '\0' ? " " : "", code, reason[0] != '\0' ? ": " : "", reason);
+}
+
 enum tide_err tide__fetch_call(struct tide__fetch *fetch, const char *method,
                                struct tide_diag *diag)
 {
@@ -66,7 +118,6 @@ enum tide_err tide__fetch_call(struct tide__fetch *fetch, const char *method,
                                                      .context = fetch->bucket};
     struct tide_http_client_response response;
     struct tide_diag why = {""};
-    char code[64] = "";
     enum tide_err err;
 
     if (fetch->url.failed || fetch->header.failed || fetch->form.failed)
@@ -76,16 +127,18 @@ enum tide_err tide__fetch_call(struct tide__fetch *fetch, const char *method,
     if (err == TIDE_ERR_NO_MEMORY)
         return err;
     if (err != TIDE_OK)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "%s: %s", tide_log_url(request.url),
+        return tide_diag_err(diag, err == TIDE_ERR_IO ? err : TIDE_ERR_UNAVAILABLE, "%s: %s",
+                             tide_log_url(request.url),
                              why.text[0] != '\0' ? why.text : tide_err_text(err));
-    if (response.status != 200) {
-        tide__xml_element(response.error_body, "ErrorResponse/Error/Code", code, sizeof(code));
-        err = tide_http_status_is_retryable(response.status) ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_IO;
-        return tide_diag_err(diag, err, "%s: HTTP %d%s%s", tide_log_url(request.url),
-                             response.status, code[0] != '\0' ? " " : "", code);
-    }
+    if (response.status != 200)
+        return judge_refusal(fetch, &response, diag);
     tide_buf_byte(&fetch->response, '\0');
     return tide_buf_ok(&fetch->response);
+}
+
+void tide__fetch_hide(struct tide__fetch *fetch, const char *secret)
+{
+    snprintf(fetch->secret, sizeof(fetch->secret), "%.*s", (int)sizeof(fetch->secret) - 1, secret);
 }
 
 void tide__fetch_text(struct tide_buf *buf, const char *first, const char *second)
@@ -120,7 +173,7 @@ void tide__token_trim(char *text)
 
 enum tide_err tide__token_read(const char *path, struct tide_buf *out, struct tide_diag *diag)
 {
-    enum tide_err err = tide_file_read(path, TOKEN_BYTES_MAX, out, diag);
+    enum tide_err err = tide_user_text_read(path, TOKEN_BYTES_MAX, out, diag);
 
     tide_buf_byte(out, '\0');
     if (err == TIDE_OK)

@@ -7,11 +7,12 @@
 #include "tide/base/clock_offset.h"
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
+#include "tide/base/random.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <stdatomic.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -23,7 +24,6 @@
 
 struct folder {
     struct tide_objects objects;
-    atomic_uint_fast64_t puts; /* Relaxed: only makes names unique. */
     char path[];
 };
 
@@ -134,16 +134,17 @@ static enum tide_err folder_put(struct tide_objects *objects, const char *name, 
     char unique[80];
     char *to = joined(folder->path, name);
     char *unfinished = NULL;
-    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    uint64_t random[2] = {0};
+    enum tide_err err = tide_random_bytes(random, sizeof(random), diag);
 
-    /* Several machines may share the folder, so the process id alone is not unique. */
-    snprintf(unique, sizeof(unique), TIDE_OBJECT_UNFINISHED "/%ld-%lld-%llu", (long)getpid(),
-             (long long)tide_clock_wall_ms(),
-             (unsigned long long)atomic_fetch_add_explicit(&folder->puts, 1, memory_order_relaxed));
+    /* Machines and containers that share the folder may have equal process ids and clocks. */
+    snprintf(unique, sizeof(unique), TIDE_OBJECT_UNFINISHED "/%016" PRIx64 "%016" PRIx64, random[0],
+             random[1]);
     unfinished = joined(folder->path, unique);
     if (to == NULL || unfinished == NULL)
-        goto done;
-    err = make_folder_of(unfinished, diag);
+        err = TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK)
+        err = make_folder_of(unfinished, diag);
     if (err == TIDE_OK)
         err = make_folder_of(to, diag);
     if (err == TIDE_OK)

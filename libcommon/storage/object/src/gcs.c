@@ -227,7 +227,8 @@ static enum tide_err advance(struct upload *upload, const char *range, struct ti
     return TIDE_OK;
 }
 
-/* Sends upload->part. Returns TIDE_END if the object is complete. */
+/* Sends upload->part. Returns TIDE_END if the object is complete, and TIDE_ERR_NOT_FOUND if the
+ * server has ended the session. */
 static enum tide_err send_part(struct upload *upload, struct tide_diag *diag)
 {
     char range[96];
@@ -255,7 +256,7 @@ static enum tide_err send_part(struct upload *upload, struct tide_diag *diag)
     matches = tide_slice_eq(text_of(json, "crc32c"), tide_slice_str(upload->crc));
     json_decref(json);
     if (err != TIDE_OK)
-        return err;
+        return response.status == 410 ? TIDE_ERR_NOT_FOUND : err;
     if (response.status == 308)
         return advance(upload, response.header, diag);
     if (matches)
@@ -281,8 +282,8 @@ static enum tide_err put(struct tide__bucket *bucket, const char *name,
     }
     tide_buf_deinit(&upload.part);
     tide_buf_deinit(&upload.query);
-    if (err == TIDE_ERR_NOT_FOUND) /* The session has ended. Another one may work. */
-        return TIDE_ERR_UNAVAILABLE;
+    if (err == TIDE_ERR_NOT_FOUND) /* Another session may work. */
+        return TIDE_END;
     return err == TIDE_END ? TIDE_OK : err;
 }
 

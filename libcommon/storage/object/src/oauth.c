@@ -6,17 +6,24 @@
 
 #include "tide/base/base64.h"
 #include "tide/base/clock.h"
-#include "tide/base/file.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
+#include "tide/base/user_text.h"
 #include "tide/http/oauth2.h"
 
 #include <jansson.h>
+#include <limits.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <stdio.h>
+#include <unistd.h>
 
 #define AZURE_RESOURCE "https%3A%2F%2Fstorage.azure.com%2F"
+#define AZURE_ASSERTION                                                                            \
+    "&client_assertion_type=urn%3Aietf%3Aparams%3Aoauth%3Aclient-assertion-type%3Ajwt-bearer"      \
+    "&client_assertion="
 #define GOOGLE_SCOPE "https://www.googleapis.com/auth/devstorage.read_write"
+#define GOOGLE_TOKEN_URL "https://oauth2.googleapis.com/token"
 #define ASSERTION_LIFETIME_S 3600
 #define CLAIMS_BYTES_MAX 2048u
 #define SIGNATURE_BYTES_MAX 1024u /* For RSA keys of up to 8,192 bits. */
@@ -47,47 +54,79 @@ static enum tide_err call(struct tide__fetch *fetch, const char *method,
 
 /* ---- Azure ---- */
 
-static enum tide_err call_entra(struct tide__fetch *fetch, const char *client,
-                                const char *token_file, struct tide__credentials **out,
+/* `proof` is the beginning of the parameter that has the secret, and `variable` is where that is
+ * from. */
+static enum tide_err call_entra(struct tide__fetch *fetch, const char *variable, const char *proof,
+                                const char *secret, struct tide__credentials **out,
                                 struct tide_diag *diag)
 {
     const char *host =
         tide__setting(NULL, "AZURE_AUTHORITY_HOST", "https://login.microsoftonline.com");
+    const char *client = tide__setting(NULL, "AZURE_CLIENT_ID", NULL);
     const char *tenant = tide__setting(NULL, "AZURE_TENANT_ID", NULL);
-    struct tide_buf token = {0};
-    enum tide_err err;
 
     if (client == NULL || tenant == NULL)
-        return tide_diag_err(
-            diag, TIDE_ERR_IO,
-            "AZURE_FEDERATED_TOKEN_FILE needs AZURE_CLIENT_ID and AZURE_TENANT_ID");
-    err = tide__token_read(token_file, &token, diag);
-    if (err == TIDE_OK) {
-        tide_buf_printf(&fetch->url, "%s%s%s/oauth2/v2.0/token", host,
-                        host[strlen(host) - 1] == '/' ? "" : "/", tenant);
-        tide_buf_byte(&fetch->url, '\0');
-        tide_buf_str(&fetch->form,
-                     "grant_type=client_credentials&scope=" AZURE_RESOURCE ".default&client_id=");
-        tide__bucket_encode(&fetch->form, client, false);
-        tide_buf_str(&fetch->form, "&client_assertion_type=");
-        tide__bucket_encode(&fetch->form, "urn:ietf:params:oauth:client-assertion-type:jwt-bearer",
-                            false);
-        tide_buf_str(&fetch->form, "&client_assertion=");
-        tide__bucket_encode(&fetch->form, (const char *)token.ptr, false);
-        err = call(fetch, "POST", out, diag);
-    }
+        return tide_diag_err(diag, TIDE_ERR_IO, "%s needs AZURE_CLIENT_ID and AZURE_TENANT_ID",
+                             variable);
+    tide_buf_printf(&fetch->url, "%s%s%s/oauth2/v2.0/token", host,
+                    host[strlen(host) - 1] == '/' ? "" : "/", tenant);
+    tide_buf_byte(&fetch->url, '\0');
+    tide_buf_str(&fetch->form,
+                 "grant_type=client_credentials&scope=" AZURE_RESOURCE ".default&client_id=");
+    tide__bucket_encode(&fetch->form, client, false);
+    tide_buf_str(&fetch->form, proof);
+    tide__bucket_encode(&fetch->form, secret, false);
+    tide__fetch_hide(fetch, secret);
+    return call(fetch, "POST", out, diag);
+}
+
+static enum tide_err call_entra_with_file(struct tide__fetch *fetch, const char *path,
+                                          struct tide__credentials **out, struct tide_diag *diag)
+{
+    struct tide_buf token = {0};
+    enum tide_err err = tide__token_read(path, &token, diag);
+
+    if (err == TIDE_OK)
+        err = call_entra(fetch, "AZURE_FEDERATED_TOKEN_FILE", AZURE_ASSERTION,
+                         (const char *)token.ptr, out, diag);
     tide_buf_deinit(&token);
     return err;
+}
+
+/* Logs once which variables Azure's own tools would prefer to the identity of the machine. */
+static void name_unsupported_variables(void)
+{
+    static const char *const variables[] = {"AZURE_STORAGE_CONNECTION_STRING",
+                                            "AZURE_STORAGE_SAS_TOKEN",
+                                            "AZURE_CLIENT_CERTIFICATE_PATH",
+                                            "AZURE_USERNAME",
+                                            "IDENTITY_ENDPOINT",
+                                            "MSI_ENDPOINT"};
+    static atomic_bool has_logged;
+
+    if (atomic_exchange(&has_logged, true))
+        return;
+    for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++)
+        if (tide__setting(NULL, variables[i], NULL) != NULL)
+            tide_log(
+                TIDE_LOG_WARN, "object",
+                "a variable with credentials is not supported; using the identity of the machine",
+                "variable=%s", variables[i]);
 }
 
 enum tide_err tide__azure_fetch_token(struct tide__fetch *fetch, struct tide__credentials **out,
                                       struct tide_diag *diag)
 {
     const char *client = tide__setting(NULL, "AZURE_CLIENT_ID", NULL);
+    const char *secret = tide__setting(NULL, "AZURE_CLIENT_SECRET", NULL);
     const char *token_file = tide__setting(NULL, "AZURE_FEDERATED_TOKEN_FILE", NULL);
 
+    if (secret != NULL)
+        return call_entra(fetch, "AZURE_CLIENT_SECRET", "&client_secret=", secret, out, diag);
     if (token_file != NULL)
-        return call_entra(fetch, client, token_file, out, diag);
+        return call_entra_with_file(fetch, token_file, out, diag);
+    name_unsupported_variables();
+    fetch->may_be_updating = true;
     tide_buf_str(&fetch->url, tide__setting(NULL, "AZURE_POD_IDENTITY_AUTHORITY_HOST",
                                             "http://169.254.169.254"));
     tide_buf_str(&fetch->url,
@@ -167,31 +206,76 @@ static bool write_assertion(struct tide__fetch *fetch, json_t *account)
     tide_buf_str(&fetch->form,
                  "grant_type=urn%3Aietf%3Aparams%3Aoauth%3Agrant-type%3Ajwt-bearer&assertion=");
     tide_buf_slice(&fetch->form, tide_buf_view(&jwt));
+    tide_buf_byte(&jwt, '\0');
+    if (!jwt.failed)
+        tide__fetch_hide(fetch, (const char *)jwt.ptr);
     fetch->form.failed |= jwt.failed;
     tide_buf_deinit(&jwt);
     return ok;
+}
+
+/* Prepares the request of a user who has logged in with gcloud. Returns false if `user` is not such
+ * a login. */
+static bool write_refresh(struct tide__fetch *fetch, json_t *user)
+{
+    const char *client, *secret, *token, *url = GOOGLE_TOKEN_URL;
+
+    if (json_unpack(user, "{s:s, s:s, s:s, s?s}", "client_id", &client, "client_secret", &secret,
+                    "refresh_token", &token, "token_uri", &url) != 0)
+        return false;
+    tide__fetch_text(&fetch->url, url, "");
+    tide_buf_str(&fetch->form, "grant_type=refresh_token&client_id=");
+    tide__bucket_encode(&fetch->form, client, false);
+    tide_buf_str(&fetch->form, "&client_secret=");
+    tide__bucket_encode(&fetch->form, secret, false);
+    tide_buf_str(&fetch->form, "&refresh_token=");
+    tide__bucket_encode(&fetch->form, token, false);
+    tide__fetch_hide(fetch, token);
+    return true;
+}
+
+/* Returns whether gcloud has saved default credentials, and gets their path. */
+static bool find_login(char path[PATH_MAX])
+{
+    const char *folder = tide__setting(NULL, "CLOUDSDK_CONFIG", NULL);
+    const char *home = tide__setting(NULL, "HOME", NULL);
+
+    if (folder == NULL && home == NULL)
+        return false;
+    snprintf(path, PATH_MAX, "%s%s/application_default_credentials.json",
+             folder != NULL ? folder : home, folder != NULL ? "" : "/.config/gcloud");
+    return access(path, R_OK) == 0;
 }
 
 static enum tide_err call_with_key(struct tide__fetch *fetch, const char *path,
                                    struct tide__credentials **out, struct tide_diag *diag)
 {
     struct tide_buf file = {0};
-    const enum tide_err err = tide_file_read(path, TIDE__RESPONSE_BYTES_MAX, &file, diag);
+    const enum tide_err err = tide_user_text_read(path, TIDE__RESPONSE_BYTES_MAX, &file, diag);
     json_t *account = json_loadb((const char *)file.ptr, file.len, 0, NULL);
-    const bool ok = err == TIDE_OK && write_assertion(fetch, account);
+    const bool ok =
+        err == TIDE_OK && (write_refresh(fetch, account) || write_assertion(fetch, account));
 
     json_decref(account);
     tide_buf_deinit(&file);
+    if (err != TIDE_OK) /* Not TIDE_ERR_NOT_FOUND, which would mean that there is no such object. */
+        return err == TIDE_ERR_NO_MEMORY ? err : TIDE_ERR_IO;
     return ok ? call(fetch, "POST", out, diag)
-              : tide_diag_err(diag, TIDE_ERR_IO, "%s is not the key file of a service account",
-                              path);
+              : tide_diag_err(
+                    diag, TIDE_ERR_IO,
+                    "%s is not the key file of a service account, nor the login of a user. "
+                    "GOOGLE_APPLICATION_CREDENTIALS supports no other types",
+                    path);
 }
 
 enum tide_err tide__gcs_fetch_token(struct tide__fetch *fetch, struct tide__credentials **out,
                                     struct tide_diag *diag)
 {
     const char *path = tide__setting(NULL, "GOOGLE_APPLICATION_CREDENTIALS", NULL);
+    char login[PATH_MAX];
 
+    if (path == NULL && find_login(login))
+        path = login;
     if (path != NULL)
         return call_with_key(fetch, path, out, diag);
     tide_buf_printf(&fetch->url,

@@ -17,16 +17,20 @@ static bool has_subdomains(const char *host)
 }
 
 static enum tide_err set_url(struct tide__bucket *s3, const struct tide_objects_options *options,
-                             const char *bucket, const char *region, struct tide_diag *diag)
+                             const struct tide__s3_profile *profile, const char *region,
+                             struct tide_diag *diag)
 {
-    const char *endpoint = tide__setting(options->endpoint, "AWS_ENDPOINT_URL_S3",
-                                         tide__setting(NULL, "AWS_ENDPOINT_URL", NULL));
+    const char *bucket = s3->name;
+    const char *endpoint =
+        tide__setting(options->endpoint, "AWS_ENDPOINT_URL_S3",
+                      tide__setting(NULL, "AWS_ENDPOINT_URL", profile->endpoint));
     const char *scheme;
     const char *host;
     enum tide_err err;
 
     if (endpoint == NULL)
-        endpoint = tide_arena_printf(s3->strings, "https://s3.%s.amazonaws.com", region);
+        endpoint =
+            tide_arena_printf(s3->strings, "https://s3.%s.%s", region, tide__s3_domain(region));
     err = tide__bucket_endpoint(s3, &endpoint, diag);
     if (err != TIDE_OK)
         return err;
@@ -41,15 +45,50 @@ static enum tide_err set_url(struct tide__bucket *s3, const struct tide_objects_
     return s3->url != NULL ? TIDE_OK : TIDE_ERR_NO_MEMORY;
 }
 
+/* Takes the keys of a profile, if it has any. One that cannot be used is an error, because the
+ * identity of the machine may have other rights. */
+static enum tide_err set_keys_of_profile(struct tide__bucket *s3,
+                                         const struct tide__s3_profile *profile,
+                                         struct tide_diag *diag)
+{
+    if (profile->is_missing)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "AWS_PROFILE: no readable file of Amazon's tools has the profile %s",
+                             profile->name);
+    if (profile->unsupported != NULL)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the AWS profile %s has %s, which is not supported: choose one with "
+                             "keys by AWS_PROFILE, or set AWS_ACCESS_KEY_ID",
+                             profile->name, profile->unsupported);
+    if (profile->access_key == NULL && profile->secret_key == NULL)
+        return TIDE_OK;
+    if (profile->access_key == NULL || profile->secret_key == NULL)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the AWS profile %s needs both aws_access_key_id and "
+                             "aws_secret_access_key",
+                             profile->name);
+    s3->role = TIDE__S3_ROLE_NONE;
+    return tide__credentials_new(profile->access_key, profile->secret_key, profile->token,
+                                 INT64_MAX, &s3->keys);
+}
+
+/* The order of the sources is that of Amazon's SDKs. */
 static enum tide_err set_keys(struct tide__bucket *s3, const struct tide_objects_options *options,
-                              struct tide_diag *diag)
+                              const struct tide__s3_profile *profile, struct tide_diag *diag)
 {
     const char *access = tide__setting(options->access_key, "AWS_ACCESS_KEY_ID", NULL);
     const char *secret = tide__setting(options->secret_key, "AWS_SECRET_ACCESS_KEY", NULL);
     const char *token = options->session_token;
 
-    if (access == NULL && secret == NULL)
+    if (access == NULL && secret == NULL) {
+        enum tide_err err = TIDE_OK;
+
         s3->role = tide__s3_find_role(s3);
+        if (s3->role != TIDE__S3_ROLE_WEB_IDENTITY)
+            err = set_keys_of_profile(s3, profile, diag);
+        if (err != TIDE_OK || s3->keys != NULL)
+            return err;
+    }
     if (s3->role != TIDE__S3_ROLE_NONE) {
         s3->fetch_keys = tide__s3_fetch_keys;
         return TIDE_OK;
@@ -102,12 +141,21 @@ static enum tide_err set_creation_headers(struct tide__bucket *s3,
 static enum tide_err configure(struct tide__bucket *s3, const struct tide_objects_options *options,
                                struct tide_diag *diag)
 {
+    const bool has_keys = tide__setting(options->access_key, "AWS_ACCESS_KEY_ID", NULL) != NULL;
+    struct tide__s3_profile profile = {0};
+    /* Keys from elsewhere must not go to the server or region of a profile that nobody chose. */
+    enum tide_err err = has_keys && tide__setting(NULL, "AWS_PROFILE", NULL) == NULL
+                            ? TIDE_OK
+                            : tide__s3_profile_read(s3->strings, &profile, diag);
     const char *region = tide__setting(options->region, "AWS_REGION",
-                                       tide__setting(NULL, "AWS_DEFAULT_REGION", "us-east-1"));
-    enum tide_err err = set_url(s3, options, s3->name, region, diag);
+                                       tide__setting(NULL, "AWS_DEFAULT_REGION", profile.region));
 
+    if (region == NULL)
+        region = "us-east-1";
     if (err == TIDE_OK)
-        err = set_keys(s3, options, diag);
+        err = set_url(s3, options, &profile, region, diag);
+    if (err == TIDE_OK)
+        err = set_keys(s3, options, &profile, diag);
     if (err == TIDE_OK)
         err = set_creation_headers(s3, options, diag);
     if (err != TIDE_OK)

@@ -19,13 +19,23 @@ static const char *variable(const char *name)
     return tide__setting(NULL, name, NULL);
 }
 
+/* Source: AWS General Reference, "Service endpoints". */
+const char *tide__s3_domain(const char *region)
+{
+    const struct tide_slice name = tide_slice_str(region);
+
+    if (tide_slice_starts(name, TIDE_SLICE("cn-")))
+        return "amazonaws.com.cn";
+    return tide_slice_starts(name, TIDE_SLICE("eusc-")) ? "amazonaws.eu" : "amazonaws.com";
+}
+
 /* Returns whether the store is Amazon's. */
 static bool is_amazon(const struct tide__bucket *s3)
 {
     const char *host = strstr(s3->url, "://") + 3;
     const struct tide_slice name = {(const uint8_t *)host, strcspn(host, ":/")};
-    const struct tide_slice ends[] = {TIDE_SLICE(".amazonaws.com"),
-                                      TIDE_SLICE(".amazonaws.com.cn")};
+    const struct tide_slice ends[] = {TIDE_SLICE(".amazonaws.com"), TIDE_SLICE(".amazonaws.com.cn"),
+                                      TIDE_SLICE(".amazonaws.eu")};
 
     for (size_t i = 0; i < sizeof(ends) / sizeof(ends[0]); i++) {
         if (name.len > ends[i].len &&
@@ -107,7 +117,8 @@ static enum tide_err call_sts(struct tide__fetch *fetch, struct tide__credential
     if (endpoint != NULL) {
         tide__fetch_text(&fetch->url, endpoint, "");
     } else {
-        tide_buf_printf(&fetch->url, "https://sts.%s.amazonaws.com/", fetch->bucket->region);
+        tide_buf_printf(&fetch->url, "https://sts.%s.%s/", fetch->bucket->region,
+                        tide__s3_domain(fetch->bucket->region));
         tide_buf_byte(&fetch->url, '\0');
     }
     if (err == TIDE_OK) {
@@ -117,6 +128,7 @@ static enum tide_err call_sts(struct tide__fetch *fetch, struct tide__credential
         tide__bucket_encode(&fetch->form, session != NULL ? session : "tidemark", false);
         tide_buf_str(&fetch->form, "&WebIdentityToken=");
         tide__bucket_encode(&fetch->form, (const char *)token.ptr, false);
+        tide__fetch_hide(fetch, (const char *)token.ptr);
         err = tide__fetch_call(fetch, "POST", diag);
     }
     tide_buf_deinit(&token);
@@ -176,6 +188,7 @@ static enum tide_err call_container(struct tide__fetch *fetch, struct tide__cred
             err = tide_diag_err(diag, TIDE_ERR_IO,
                                 "AWS_CONTAINER_AUTHORIZATION_TOKEN has several lines");
         tide__fetch_text(&fetch->header, "Authorization: ", token);
+        tide__fetch_hide(fetch, token);
     }
     tide_buf_deinit(&content);
     if (err == TIDE_OK)

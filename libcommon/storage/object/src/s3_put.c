@@ -19,6 +19,8 @@
 #define COPY_BYTES_MAX (UINT64_C(5) << 30)
 /* The slowest server that still copies an object before the deadline. */
 #define COPIED_BYTES_PER_MS_MIN 16384u
+/* The slowest server that still joins the parts of an upload before the deadline. */
+#define JOINED_BYTES_PER_MS_MIN 1024u
 
 struct upload {
     struct tide__bucket *s3;
@@ -29,6 +31,7 @@ struct upload {
     /* Body of the request that completes the upload: an element for each part. */
     struct tide_buf parts;
     struct tide_buf digests; /* MD5 digests of the parts, 16 bytes each. */
+    bool has_odd_part;       /* The ETag of a part is not its digest. */
 };
 
 /* ---- Comparing with what the server received ---- */
@@ -74,6 +77,30 @@ static enum tide_err corrupt_upload(const struct upload *upload, struct tide_dia
                          upload->s3->place, upload->name);
 }
 
+/* Reads the object, and deletes it if it is not what was sent. An ETag that differs from our digest
+ * proves nothing, because many servers compute it in their own way. */
+static enum tide_err read_back(struct upload *upload, struct tide_diag *diag)
+{
+    struct tide__bucket *s3 = upload->s3;
+    struct tide_blob stored = {0};
+    struct tide_buf part = {0};
+    enum tide_err err = s3->objects.kind->get(&s3->objects, upload->name, &stored, diag);
+    bool is_equal = stored.size == upload->file.size;
+
+    for (uint64_t at = 0; err == TIDE_OK && is_equal && at < stored.size; at += s3->part_bytes) {
+        err = tide__read_part(&stored, at, s3->part_bytes, &part, diag);
+        if (err == TIDE_OK)
+            err = tide__read_part(&upload->file, at, s3->part_bytes, &upload->part, diag);
+        is_equal = tide_slice_eq(tide_buf_view(&part), tide_buf_view(&upload->part));
+    }
+    tide_buf_deinit(&part);
+    tide_blob_close(&stored);
+    if (err != TIDE_OK || is_equal)
+        return err;
+    remove_corrupt(s3, upload->name);
+    return corrupt_upload(upload, diag);
+}
+
 /* ---- One request ---- */
 
 static enum tide_err put_whole(struct upload *upload, struct tide_diag *diag)
@@ -87,8 +114,7 @@ static enum tide_err put_whole(struct upload *upload, struct tide_diag *diag)
 
     if (err != TIDE_OK || etag_matches(&response, response.md5, 0))
         return err;
-    remove_corrupt(upload->s3, upload->name);
-    return corrupt_upload(upload, diag);
+    return read_back(upload, diag);
 }
 
 /* ---- Parts ---- */
@@ -144,15 +170,14 @@ static enum tide_err put_part(struct upload *upload, size_t number, struct tide_
     if (response.etag[0] == '\0' || strpbrk(response.etag, "<>&") != NULL)
         return tide_diag_err(diag, TIDE_ERR_IO, "%s%s: the response for part %zu has no ETag",
                              upload->s3->place, upload->name, number);
-    if (!etag_matches(&response, response.md5, 0))
-        return corrupt_upload(upload, diag);
+    upload->has_odd_part |= !etag_matches(&response, response.md5, 0);
     tide_buf_printf(&upload->parts, "<Part><PartNumber>%zu</PartNumber><ETag>%s</ETag></Part>",
                     number, response.etag);
     tide_buf_add(&upload->digests, response.md5, sizeof(response.md5));
     return TIDE_OK;
 }
 
-/* Checks that the object exists and has the right size and digest. */
+/* Checks that the object exists and has the right size and content. */
 static enum tide_err check_whole(struct upload *upload, struct tide_diag *diag)
 {
     const struct tide__bucket_request request = {.method = "HEAD", .name = upload->name};
@@ -164,11 +189,10 @@ static enum tide_err check_whole(struct upload *upload, struct tide_diag *diag)
         return err;
     if (EVP_Digest(upload->digests.ptr, upload->digests.len, md5, NULL, EVP_md5(), NULL) != 1)
         return TIDE_ERR_NO_MEMORY;
-    if (response.size == upload->file.size &&
+    if (response.size == upload->file.size && !upload->has_odd_part &&
         etag_matches(&response, md5, upload->digests.len / sizeof(md5)))
         return TIDE_OK;
-    remove_corrupt(upload->s3, upload->name);
-    return corrupt_upload(upload, diag);
+    return read_back(upload, diag);
 }
 
 static enum tide_err complete(struct upload *upload, struct tide_diag *diag)
@@ -188,6 +212,8 @@ static enum tide_err complete(struct upload *upload, struct tide_diag *diag)
         err = tide_buf_ok(&upload->parts);
     request.query = (const char *)query.ptr;
     request.body = tide_buf_view(&upload->parts);
+    request.deadline_ms =
+        upload->s3->deadline_ms + (int64_t)(upload->file.size / JOINED_BYTES_PER_MS_MIN);
     if (err == TIDE_OK)
         err = tide__bucket_send(upload->s3, &request, &response, &why);
     /* If the response to an earlier try was lost, the upload may already be complete. Then it does
@@ -266,8 +292,8 @@ enum tide_err tide__s3_put(struct tide__bucket *s3, const char *name, const stru
     tide_buf_deinit(&upload->parts);
     tide_buf_deinit(&upload->digests);
     tide_mem_free(upload);
-    /* The blob was found, but another client ended the upload. Trying again may work. */
-    return err == TIDE_ERR_NOT_FOUND ? TIDE_ERR_UNAVAILABLE : err;
+    /* The blob was found, but the server or another client has ended the upload. */
+    return err == TIDE_ERR_NOT_FOUND ? TIDE_END : err;
 }
 
 /* ---- Copies ---- */
@@ -313,5 +339,5 @@ enum tide_err tide__s3_copy(struct tide__bucket *s3, const char *from,
     return source->size <= COPY_BYTES_MAX &&
                    source->size <= (uint64_t)s3->part_bytes * COPY_PARTS_MAX
                ? copy_on_server(s3, from, to, source->size, diag)
-               : tide__s3_put(s3, to, source, diag);
+               : tide__bucket_upload(s3, to, source, diag);
 }

@@ -142,6 +142,7 @@ bool tide__xml_element(struct tide_slice xml, const char *path, char *out, size_
 struct listing_schema {
     const char *root, *object, *key, *size, *modified, *next;
     const char *more; /* NULL: the listing continues if `next` is not empty. */
+    const char *type; /* It is "directory" for an entry that is no object. May be NULL. */
     bool (*read_time)(struct tide_slice text, int64_t *out_ms);
 };
 
@@ -151,6 +152,7 @@ struct page_reading {
     struct tide_buf key; /* Fields of the object that is being read. */
     uint64_t size;
     int64_t modified_ms;
+    bool is_folder;
     bool listing; /* The root element was found. Otherwise the response must not be taken for an
                      empty store. */
     bool more;
@@ -216,6 +218,11 @@ static void take_page(void *context, const char *path, const struct tide_buf *te
         reading->bad |= !read_size(text, &reading->size);
     } else if (strcmp(path, schema->modified) == 0) {
         reading->bad |= !schema->read_time(tide_buf_view(text), &reading->modified_ms);
+    } else if (schema->type != NULL && strcmp(path, schema->type) == 0) {
+        reading->is_folder = tide_slice_eq(tide_buf_view(text), TIDE_SLICE("directory"));
+    } else if (strcmp(path, schema->object) == 0 && reading->is_folder) {
+        reading->is_folder = false;
+        reading->key.len = 0;
     } else if (strcmp(path, schema->object) == 0) {
         reading->bad |= reading->key.len == 0;
         tide_buf_uvarint(&reading->page->objects, reading->size);
@@ -275,6 +282,7 @@ enum tide_err tide__azure_read_page(struct tide_slice xml, struct tide__bucket_p
                                                  .size = "Blobs/Blob/Properties/Content-Length",
                                                  .modified = "Blobs/Blob/Properties/Last-Modified",
                                                  .next = "NextMarker",
+                                                 .type = "Blobs/Blob/Properties/ResourceType",
                                                  .read_time = read_http_time};
 
     return read_page(&schema, xml, page);

@@ -14,6 +14,7 @@
 
 #include "bucket_private.h"
 #include "tide/base/clock.h"
+#include "tide/base/file.h"
 #include "tide/base/mem.h"
 
 static struct tide_objects_options good(void)
@@ -40,7 +41,16 @@ static int clear_environment(void **state)
                                             "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
                                             "AWS_CONTAINER_CREDENTIALS_FULL_URI",
                                             "AWS_EC2_METADATA_DISABLED",
-                                            "AWS_EC2_METADATA_SERVICE_ENDPOINT"};
+                                            "AWS_EC2_METADATA_SERVICE_ENDPOINT",
+                                            "AWS_PROFILE",
+                                            "AWS_CONFIG_FILE",
+                                            "AWS_SHARED_CREDENTIALS_FILE",
+                                            "HOME",
+                                            "AZURE_STORAGE_ACCOUNT",
+                                            "AZURE_STORAGE_KEY",
+                                            "AZURE_STORAGE_KEY_SECOND",
+                                            "AZURE_STORAGE_SERVICE_ENDPOINT",
+                                            "AZURE_STORAGE_SERVICE_ENDPOINT_SECOND"};
 
     (void)state;
     for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]); i++)
@@ -93,6 +103,8 @@ static void test_open__finds_the_bucket(void **state)
     options.endpoint = NULL;
     options.region = "eu-west-1";
     expect_url(options, "https://bucket.s3.eu-west-1.amazonaws.com/", "");
+    options.region = "cn-north-1";
+    expect_url(options, "https://bucket.s3.cn-north-1.amazonaws.com.cn/", "");
 }
 
 static void test_open__asks_the_environment(void **state)
@@ -177,6 +189,88 @@ static void test_open__finds_who_gives_out_keys(void **state)
     setenv("AWS_ACCESS_KEY_ID", "key", 1);
     setenv("AWS_SECRET_ACCESS_KEY", "secret", 1);
     assert_int_equal(role_at(NULL), TIDE__S3_ROLE_NONE);
+}
+
+/* Checks where a store is, and its secret key. NULL: it will ask for one. */
+static void expect_account(const char *store_url, const char *url, const char *secret_key)
+{
+    const struct tide_objects_options options = {.url = store_url, .skip_check = true};
+    struct tide_objects *store = NULL;
+    const struct tide__bucket *bucket = opened(&options, &store);
+
+    assert_string_equal(bucket->url, url);
+    assert_int_equal(bucket->fetch_keys != NULL, secret_key == NULL);
+    if (secret_key != NULL)
+        assert_string_equal(bucket->keys->secret_key, secret_key);
+    tide_objects_close(store);
+}
+
+static void test_open__reads_the_profiles_of_amazons_tools(void **state)
+{
+    const struct tide_objects_options options = {.url = "s3://bucket", .skip_check = true};
+    char home[] = "/tmp/tidemark-home-XXXXXX", folder[64], config[80], credentials[80];
+
+    (void)state;
+    assert_non_null(mkdtemp(home));
+    snprintf(folder, sizeof(folder), "%s/.aws", home);
+    snprintf(config, sizeof(config), "%s/config", folder);
+    snprintf(credentials, sizeof(credentials), "%s/credentials", folder);
+    assert_int_equal(tide_file_mkdirs(folder, NULL), TIDE_OK);
+    assert_int_equal(tide_file_save(config,
+                                    TIDE_SLICE("[default]\nregion = north # A comment.\n"
+                                               "s3 =\n  region = nested\n"
+                                               "[profile lab]\nendpoint_url=http://10.0.0.1\n"
+                                               "aws_secret_access_key = replaced\n"
+                                               "[profile login]\nsso_session = company\n"
+                                               "[profile machine]\nregion = south\n"),
+                                    NULL),
+                     TIDE_OK);
+    assert_int_equal(tide_file_save(credentials,
+                                    TIDE_SLICE("\xef\xbb\xbf[default]\r\naws_access_key_id = a\r\n"
+                                               "aws_secret_access_key = first=\r\n"
+                                               "[lab]\naws_access_key_id=b\n"
+                                               "aws_secret_access_key=second\n"
+                                               "[half]\naws_secret_access_key=hunter2"),
+                                    NULL),
+                     TIDE_OK);
+    setenv("HOME", home, 1);
+    expect_account("s3://bucket", "https://bucket.s3.north.amazonaws.com/", "first=");
+    setenv("AWS_PROFILE", "lab", 1);
+    expect_account("s3://bucket", "http://10.0.0.1/bucket/", "second");
+    setenv("AWS_PROFILE", "machine", 1);
+    expect_account("s3://bucket", "https://bucket.s3.south.amazonaws.com/", NULL);
+    setenv("AWS_PROFILE", "login", 1);
+    refused(options, "sso_session");
+    setenv("AWS_PROFILE", "half", 1);
+    refused(options, "aws_access_key_id");
+    setenv("AWS_PROFILE", "absent", 1);
+    refused(options, "AWS_PROFILE");
+    unsetenv("AWS_PROFILE");
+    setenv("AWS_ACCESS_KEY_ID", "c", 1);
+    setenv("AWS_SECRET_ACCESS_KEY", "third", 1);
+    expect_account("s3://bucket", "https://bucket.s3.us-east-1.amazonaws.com/", "third");
+    assert_int_equal(unlink(config) | unlink(credentials), 0);
+    assert_int_equal(rmdir(folder), 0);
+    assert_int_equal(rmdir(home), 0);
+}
+
+static void test_open__keeps_accounts_of_azure_apart(void **state)
+{
+    (void)state;
+    setenv("AZURE_STORAGE_KEY", "AAAA", 1);
+    setenv("AZURE_STORAGE_SERVICE_ENDPOINT", "https://first.blob.core.chinacloudapi.cn", 1);
+    expect_account("azure://first/box", "https://first.blob.core.chinacloudapi.cn/box/", "AAAA");
+    expect_account("azure://second/box", "https://second.blob.core.chinacloudapi.cn/box/", NULL);
+    setenv("AZURE_STORAGE_SERVICE_ENDPOINT", "http://127.0.0.1:10000/first/", 1);
+    expect_account("azure://second/box", "http://127.0.0.1:10000/second/box/", NULL);
+    setenv("AZURE_STORAGE_SERVICE_ENDPOINT", "https://gateway.example/blobs", 1);
+    expect_account("azure://first/box", "https://gateway.example/blobs/box/", "AAAA");
+    setenv("AZURE_STORAGE_ACCOUNT", "first", 1);
+    expect_account("azure://first/box", "https://gateway.example/blobs/box/", "AAAA");
+    expect_account("azure://second/box", "https://second.blob.core.windows.net/box/", NULL);
+    setenv("AZURE_STORAGE_KEY_SECOND", "BBBB", 1);
+    setenv("AZURE_STORAGE_SERVICE_ENDPOINT_SECOND", "https://other.example", 1);
+    expect_account("azure://second/box", "https://other.example/box/", "BBBB");
 }
 
 static void test_open__names_the_bad_option(void **state)
@@ -270,8 +364,9 @@ static void test_cancel__ends_calls_that_wait(void **state)
 /* One call waits for keys from the metadata service, others for the same keys. */
 static void test_cancel__ends_calls_that_wait_for_keys(void **state)
 {
-    const struct tide_objects_options options = {.url = "s3://bucket", .skip_check = true};
     char endpoint[64];
+    const struct tide_objects_options options = {
+        .url = "s3://bucket", .endpoint = endpoint, .skip_check = true};
     int fd = listen_silently(endpoint, sizeof(endpoint));
 
     (void)state;
@@ -309,6 +404,8 @@ int main(void)
         ALONE(test_open__finds_the_bucket),
         ALONE(test_open__asks_the_environment),
         ALONE(test_open__finds_who_gives_out_keys),
+        ALONE(test_open__reads_the_profiles_of_amazons_tools),
+        ALONE(test_open__keeps_accounts_of_azure_apart),
         ALONE(test_open__names_the_bad_option),
         ALONE(test_cancel__ends_calls_that_wait),
         ALONE(test_cancel__ends_calls_that_wait_for_keys),

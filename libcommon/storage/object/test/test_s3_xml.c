@@ -65,6 +65,26 @@ static void test_page__has_all_objects_and_where_it_goes_on(void **state)
     free_page(&page);
 }
 
+static void test_page__has_no_folders_of_azure(void **state)
+{
+#define BLOB(name, type)                                                                           \
+    "<Blob><Name>" name "</Name><Properties><Last-Modified>Thu, 01 Jan 1970 00:00:01 GMT"          \
+    "</Last-Modified>" type "<Content-Length>0</Content-Length></Properties></Blob>"
+#define FOLDER BLOB("a", "<ResourceType>directory</ResourceType>")
+#define FILES BLOB("a/b", "") BLOB("a/c", "<ResourceType>file</ResourceType>")
+    const char *xml = "<EnumerationResults><Blobs>" FOLDER FILES "</Blobs></EnumerationResults>";
+    struct tide__bucket_page page = {0};
+    struct tide_reader reader;
+
+    (void)state;
+    assert_int_equal(tide__azure_read_page(tide_slice_str(xml), &page), TIDE_OK);
+    reader = tide_reader(tide_buf_view(&page.objects));
+    expect_object(&reader, "a/b", 0, 1000);
+    expect_object(&reader, "a/c", 0, 1000);
+    assert_int_equal(reader.rest.len, 0);
+    free_page(&page);
+}
+
 static void test_page__refuses_what_is_none(void **state)
 {
     static const char *const bad[] = {
@@ -157,6 +177,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_page__has_all_objects_and_where_it_goes_on),
+        cmocka_unit_test(test_page__has_no_folders_of_azure),
         cmocka_unit_test(test_page__refuses_what_is_none),
         cmocka_unit_test(test_xml__has_bounds),
         cmocka_unit_test(test_element__is_found_by_its_path),
