@@ -1,4 +1,5 @@
 /* Evaluates all rules of a group at one evaluation time. */
+#include "alert_labels_private.h"
 #include "labels_private.h"
 #include "rule_batch_private.h"
 #include "template_queries_private.h"
@@ -263,6 +264,8 @@ static enum tide_err expand_labels(struct evaluation *e, const struct tide_templ
             return fail_quota(e);
         tide_label_builder_set(edit, rule->labels[i].name, text);
     }
+    tide_label_builder_set(edit, TIDE_SLICE(TIDE__LABEL_TYPE), (struct tide_slice){});
+    tide_label_builder_set(edit, TIDE_SLICE(TIDE__LABEL_UNIT), (struct tide_slice){});
     tide_label_builder_set(edit, TIDE_SLICE("alertname"), rule->name);
     return reserve(e, alert_bytes(rule, (struct tide_labels){edit->pairs, edit->count}), 100)
                ? TIDE_OK

@@ -1,4 +1,5 @@
 /* Reads stored series, such as those that a rule wrote before a restart or a failover. */
+#include "alert_labels_private.h"
 #include "group_private.h"
 #include "labels_private.h"
 
@@ -13,7 +14,8 @@ bool tide__alert_series(const struct tide__rule *rule, const struct tide__alert 
         return false;
     /* A label whose template gives nothing shows its template, as in Prometheus. */
     for (size_t i = 0; i < rule->label_count; i++)
-        if (tide_labels_get(alert->labels, rule->labels[i].name).len == 0)
+        if (tide_labels_get(alert->labels, rule->labels[i].name).len == 0 &&
+            !tide__is_type_or_unit(rule->labels[i].name))
             tide_label_builder_set(&edit, rule->labels[i].name, rule->labels[i].text);
     tide_label_builder_set(&edit, TIDE_SLICE(TIDE_LABEL_METRIC),
                            for_state ? TIDE_SLICE("ALERTS_FOR_STATE") : TIDE_SLICE("ALERTS"));
@@ -49,8 +51,9 @@ static enum tide_err make_matchers(const struct tide__rule *rule, struct tide_ar
     }
     for (size_t i = 0; i < rule->label_count && err == TIDE_OK; i++) {
         /* The name of the rule goes before a label `alertname`. */
-        if (rule->alerts && (is_template(&rule->labels[i]) ||
-                             tide_slice_eq(rule->labels[i].name, TIDE_SLICE("alertname"))))
+        if (rule->alerts &&
+            (is_template(&rule->labels[i]) || tide__is_type_or_unit(rule->labels[i].name) ||
+             tide_slice_eq(rule->labels[i].name, TIDE_SLICE("alertname"))))
             continue;
         err = tide_matcher_init(&out[*count], TIDE_MATCH_EQ, rule->labels[i].name,
                                 rule->labels[i].text, arena, diag);

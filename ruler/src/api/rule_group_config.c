@@ -4,8 +4,14 @@
  * "group does not exist" that there is such an API. */
 #include "api_private.h"
 
+#include "tide/base/hex.h"
+#include "tide/base/utf8.h"
+#include "tide/codec/json_reader.h"
 #include "tide/codec/yaml_writer.h"
 #include "tide/proto/proto.h"
+
+/* The length of \uXXXX in JSON. */
+static constexpr size_t UNIT_ESCAPE_BYTES = 6;
 
 #define YAML_TYPE "application/yaml"
 #define TEXT_TYPE "text/plain; charset=utf-8"
@@ -157,6 +163,58 @@ void tide__handle_groups_get(void *context, struct tide_http_exchange *x)
     tide_arena_free(arena);
 }
 
+/* Returns the UTF-16 code unit of the escape \uXXXX at this offset, or 0 if there is none. */
+static uint32_t escaped_unit(struct tide_slice text, size_t at)
+{
+    uint8_t bytes[2];
+
+    if (at + UNIT_ESCAPE_BYTES > text.len || text.ptr[at] != '\\' || text.ptr[at + 1] != 'u' ||
+        !tide_hex_decode((struct tide_slice){text.ptr + at + 2, 4}, bytes, sizeof(bytes)))
+        return 0;
+    return (uint32_t)bytes[0] << 8 | bytes[1];
+}
+
+/* Appends JSON in which each escaped surrogate pair has become its character (RFC 8259, 7). */
+static void join_surrogates(struct tide_slice json, struct tide_buf *out)
+{
+    for (size_t at = 0, len; at < json.len; at += len) {
+        const uint32_t high = escaped_unit(json, at) - 0xd800;
+        const uint32_t low = escaped_unit(json, at + UNIT_ESCAPE_BYTES) - 0xdc00;
+
+        if (high < 0x400 && low < 0x400) {
+            len = 2 * UNIT_ESCAPE_BYTES;
+            tide_utf8_append(out, 0x10000 + (high << 10 | low));
+        } else {
+            /* An escaped backslash begins no further escape. */
+            len = json.ptr[at] == '\\' && at + 1 < json.len ? 2 : 1;
+            tide_buf_add(out, json.ptr + at, len);
+        }
+    }
+}
+
+/* Stores an uploaded group. Groups are kept and served as YAML, which reads JSON but for its
+ * surrogate pairs. Other bodies stay as they are, because a backslash need not be an escape there.
+ * Errors: those of tide__managed_put(). */
+static enum tide_err put_group(struct tide_ruler *ruler, const struct tide__managed_names *names,
+                               struct tide_slice body, struct tide_diag *diag)
+{
+    struct tide_json_reader *reader = tide_json_reader_new();
+    const struct tide_json_value *root;
+    struct tide_buf joined = {};
+    enum tide_err err =
+        reader == NULL ? TIDE_ERR_NO_MEMORY : tide_json_read(reader, body, &root, NULL);
+
+    tide_json_reader_free(reader);
+    if (err != TIDE_OK)
+        return err == TIDE_ERR_NO_MEMORY ? err : tide__managed_put(ruler, names, body, diag);
+    join_surrogates(body, &joined);
+    err = tide_buf_ok(&joined);
+    if (err == TIDE_OK)
+        err = tide__managed_put(ruler, names, tide_buf_view(&joined), diag);
+    tide_buf_deinit(&joined);
+    return err;
+}
+
 void tide__handle_group_post(void *context, struct tide_http_exchange *x)
 {
     struct tide_ruler *ruler = context;
@@ -164,7 +222,7 @@ void tide__handle_group_post(void *context, struct tide_http_exchange *x)
     enum tide_err err = read_names(ruler, x, false, &names);
 
     if (err == TIDE_OK)
-        err = tide__managed_put(ruler, &names.of, tide_http_body(x), &names.diag);
+        err = put_group(ruler, &names.of, tide_http_body(x), &names.diag);
     respond_to_change(x, err, &names, names.diag.text);
 }
 
