@@ -58,6 +58,19 @@ static bool needs_target(enum tide__relabel_action action)
     }
 }
 
+/* Returns whether a replacement is empty, is a type of OpenMetrics, or is known only later. */
+static bool may_be_metric_type(const char *replacement)
+{
+    static const char *const types[] = {"",          "counter",        "gauge",
+                                        "histogram", "gaugehistogram", "summary",
+                                        "info",      "stateset",       "unknown"};
+
+    for (size_t i = 0; i < sizeof(types) / sizeof(types[0]); i++)
+        if (strcmp(replacement, types[i]) == 0)
+            return true;
+    return strchr(replacement, '$') != NULL;
+}
+
 /* Returns what is wrong with a rule for its action, or NULL. */
 static const char *error_of(const struct tide_relabel_rule *rule, enum tide__relabel_action action)
 {
@@ -70,6 +83,12 @@ static const char *error_of(const struct tide_relabel_rule *rule, enum tide__rel
     if (needs_target(action) && !has_target)
         return "needs a 'target_label'";
     switch (action) {
+    case TIDE__RELABEL_REPLACE:
+        return differs(rule->target_label, "__type__") ||
+                       may_be_metric_type(or_default(rule->replacement, "$1"))
+                   ? NULL
+                   : "needs a metric type, such as counter or gauge, as the 'replacement' of "
+                     "__type__";
     case TIDE__RELABEL_LOWERCASE:
     case TIDE__RELABEL_UPPERCASE:
         return differs(rule->replacement, "$1") ? "takes no 'replacement'" : NULL;

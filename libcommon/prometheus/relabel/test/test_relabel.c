@@ -71,6 +71,10 @@ static void test_relabel__replace(void **state)
     (void)state;
     expect(RULE(FROM(job), .target_label = "was"),
            "x{instance=\"host-1:9100\", job=\"No\u00ebde\", was=\"No\u00ebde\"}");
+    expect(RULE(.target_label = "__type__", .replacement = ""), SAME);
+    expect(RULE(FROM(none), .target_label = "__type__"), SAME);
+    expect(RULE(.target_label = "__type__", .replacement = "gauge"),
+           "x{__type__=\"gauge\", instance=\"host-1:9100\", job=\"No\u00ebde\"}");
     expect(RULE(.target_label = "dc", .replacement = "a"),
            "x{dc=\"a\", instance=\"host-1:9100\", job=\"No\u00ebde\"}");
     expect(RULE(.target_label = "job", .replacement = ""), "x{instance=\"host-1:9100\"}");
@@ -186,6 +190,9 @@ static void test_relabel_new__names_rule_and_fault(void **state)
         {{.target_label = "a", .modulus = "-1"}, "'modulus' is \"-1\", not a whole number above 0"},
         {{.target_label = "a", .replacement = "b", .action = "lowercase"},
          "the action lowercase takes no 'replacement'"},
+        {{.target_label = "__type__", .replacement = "Gauge"},
+         "the action replace needs a metric type, such as counter or gauge, as the 'replacement' "
+         "of __type__"},
         {{.replacement = "", .action = "labelmap"}, "the action labelmap needs a 'replacement'"},
         {{.target_label = "a", .regex = "(.*)", .action = "keepequal"},
          "the action keepequal takes only 'source_labels' and 'target_label'"},
