@@ -71,6 +71,15 @@ test("the links of all pages are there before the application is", async (t) => 
   await page.getByRole("navigation").getByRole("link", { name: "Cluster" }).waitFor();
 });
 
+test("the editor knows the bitwise operators and names with dots", async (t) => {
+  /* The mark of the last operand shows that the linter has run. */
+  const query = "http.requests bitand 6 bitor 1 bitxor rate(up)";
+  const page = await open(t, `${ALONE}/#query?g0.expr=${encodeURIComponent(query)}`);
+  const marks = page.locator(".cm-lintRange-error");
+  await marks.first().waitFor();
+  assert.equal((await marks.allInnerTexts()).join(""), "up");
+});
+
 test("a slow browser marks no mistake in a good query, and completes it", async (t) => {
   const page = await open(t, "about:blank");
   /* Each look at the clock takes some milliseconds, so the editor parses the text in pieces. */
