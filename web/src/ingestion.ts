@@ -4,6 +4,7 @@ import type { Verdict } from "./alerts/notifications";
 import { ApiError, browse, get, unlessForbidden } from "./api";
 import { loki } from "./loki/api";
 import { present } from "./place";
+import { rejectionText } from "./rejection";
 import { search } from "./traces/api";
 
 const RECENT = 300;
@@ -12,7 +13,7 @@ const DAY = 86400;
 export interface Ingestion {
   verdict: Verdict;
   isEmpty: boolean;
-  /** Why a recent write was rejected. */
+  /** Why a recent write was rejected, or a part of it was left out. */
   rejection?: string;
 }
 
@@ -56,8 +57,7 @@ export async function loadIngestion(signal: AbortSignal): Promise<Ingestion> {
       .filter((_, n) => states[n] === state)
       .join(", "),
   );
-  const rejected = senders?.find((one) => (one.lastErrorTime ?? 0) >= end - RECENT);
-  const rejection = rejected && `A write from ${rejected.address} was rejected: ${rejected.lastError?.slice(0, 200)}`;
+  const rejection = rejectionText(senders ?? [], end - RECENT);
   const text = [
     `In the last 5 minutes: ${arriving || "nothing"}.`,
     stopped && `Stopped within the last day: ${stopped}.`,

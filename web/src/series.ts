@@ -185,11 +185,18 @@ export function heatOf(series: Series[]): Heat | null {
   );
   const raw = [...found.values()].filter((cell) => cell.count > 0);
   if (raw.length === 0) return null;
-  const bounds = [...new Set(raw.flatMap((cell) => [cell.low, cell.high]))].sort((a, b) => a - b);
-  const place = new Map(bounds.map((value, n) => [value, n]));
+  /* A zero bucket without width has its bound twice, so that it gets a row. */
+  const points = new Set(raw.filter((cell) => cell.low === cell.high).map((cell) => cell.low));
+  const bounds = [...new Set(raw.flatMap((cell) => [cell.low, cell.high])), ...points].sort((a, b) => a - b);
+  const last = new Map(bounds.map((value, n) => [value, n]));
+  const first = (value: number) => last.get(value)! - Number(points.has(value));
   return {
     bounds,
-    cells: raw.map((cell) => ({ ...cell, low: place.get(cell.low)!, high: place.get(cell.high)! })),
+    cells: raw.map((cell) =>
+      cell.low === cell.high
+        ? { ...cell, low: first(cell.low), high: last.get(cell.high)! }
+        : { ...cell, low: last.get(cell.low)!, high: first(cell.high) },
+    ),
     max: raw.reduce((max, cell) => Math.max(max, cell.count), 0),
   };
 }

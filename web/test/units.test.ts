@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { csvOf } from "../src/export";
 import { durationText, numberText, parseDuration, seriesText, spanText } from "../src/format";
+import { rejectionText } from "../src/rejection";
 import { chooseStep, gridOf, heatOf, lineColours, linesOf, splitLabels, stacked } from "../src/series";
 import { suggest, typeOf } from "../src/suggest";
 import { together } from "../src/together";
@@ -162,6 +163,37 @@ test("an export quotes what a spreadsheet would misread", () => {
     csvOf({ resultType: "vector", result: [{ metric: { a: "=1+1", b: "-5" }, value: [1, "-2"] }] }),
     "time,a,b,value,count,sum\n1,'=1+1,-5,-2,,\n",
   );
+  assert.equal(
+    csvOf({ resultType: "vector", result: [{ metric: { "=6*7": "a", label_time: "b", time: "c" }, value: [1, "2"] }] }),
+    "time,'=6*7,label_time,label_label_time,value,count,sum\n1,a,b,c,2,,\n",
+  );
+  assert.equal(csvOf({ resultType: "string", result: [1, "=6*7"] }), "time,value\n1,'=6*7\n");
+});
+
+test("a zero bucket without width has a row in a heatmap", () => {
+  const rows = (...buckets: [number, string, string, string][]) =>
+    heatOf([{ metric: {}, histograms: [[1, { count: "3", sum: "0", buckets }]] }])!.cells.map((cell) => [
+      cell.low,
+      cell.high,
+    ]);
+  assert.deepEqual(rows([3, "-0", "0", "3"]), [[0, 1]]);
+  assert.deepEqual(rows([1, "-1", "0", "1"], [3, "-0", "0", "1"], [0, "0", "1", "1"]), [
+    [0, 1],
+    [1, 2],
+    [2, 3],
+  ]);
+});
+
+test("a rejection has its reason, and a warning is no rejection", () => {
+  const lastError = `400 1 of 1 samples refused; first in series 0 x{a="${"a".repeat(200)}"}: series limit exceeded`;
+  const rejected = { address: "a", lastError, lastErrorTime: 10 };
+  const warned = { address: "b", lastError: "204 a string is left out", lastErrorTime: 20 };
+  assert.equal(rejectionText([warned, rejected], 10), `A write from a was rejected: ${lastError}`);
+  assert.equal(
+    rejectionText([warned, rejected], 11),
+    `A write from b was accepted with a warning: ${warned.lastError}`,
+  );
+  assert.equal(rejectionText([warned, rejected, { address: "c" }], 21), undefined);
 });
 
 test("the first graph of a metric suits its type", () => {
