@@ -374,6 +374,11 @@ class Config(unittest.TestCase):
         self.assert_refused("query: {}\nquery: {}\n", 'FILE:2:1: key "query" occurs twice')
         self.assert_refused("blocks: {downsample: flase}", "FILE:1:22: blocks.downsample: expected true or false")
 
+    def test_a_quoted_null_is_a_regular_expression(self):
+        text = "write_relabel_configs: [{source_labels: [a], regex: 'null', target_label: b, replacement: c}]"
+        self.assertEqual(check(text, "--relabel", 'x{a="null"}'), (0, 'x{a="null", b="c"}\n'))
+        self.assertEqual(check(text, "--relabel", 'x{a="z"}'), (0, 'x{a="z"}\n'))
+
     def test_set_overrides_the_file_and_the_flags(self):
         relabel = "write_relabel_configs=[{target_label: b, replacement: c}]"
         self.assertEqual(
