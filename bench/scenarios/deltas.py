@@ -6,6 +6,7 @@ import random
 import statistics
 import struct
 import time
+from typing import cast
 
 from harness.bench import Bench, Size
 from harness.queries import graph
@@ -13,6 +14,8 @@ from harness.stores import NO_SELF_SCRAPE, Tidemark
 from tidemark import field_bytes, field_varint
 
 STORES, SUPPORTS = "tidemark", Tidemark
+# The runner replaces each size by a number.
+SERIES, EXPORTS = cast(int, Size(10_000, 10)), cast(int, Size(240, 4))
 TEMPORALITIES = {"cumulative": 2, "delta": 1}
 INTERVAL_S, REQUEST_POINTS = 30, 1000
 
@@ -54,7 +57,7 @@ def measure(bench: Bench, store: Tidemark, name: str, series: int, times_s: rang
     bench.expect(store, f"{name}: sum", store.reader.number(f"sum({counted})", times_s[-1]), total)
 
 
-def run(bench: Bench, series: int = Size(10_000, 10), exports: int = Size(240, 4)) -> None:
+def run(bench: Bench, series: int = SERIES, exports: int = EXPORTS) -> None:
     end_s = int(time.time())
     times_s = range(end_s - exports * INTERVAL_S, end_s, INTERVAL_S)
     for name in TEMPORALITIES:

@@ -6,12 +6,16 @@ same series between the stored ones, and then those of other series. To compare 
   bench/run.py flushed_times --store tidemark:program=OLD/bin/tidemark,tidemark"""
 
 import time
+from typing import cast
 
+from harness import DAY_S
 from harness.bench import Bench, Size
-from harness.loads import DAY_S, Fleet
+from harness.loads import Fleet
 from harness.stores import NO_SELF_SCRAPE, Tidemark
 
 STORES, SUPPORTS = "tidemark", Tidemark
+# The runner replaces each size by a number.
+SERIES, SCRAPES = cast(int, Size(20_000, 100)), cast(int, Size(720, 10))
 INTERVAL_S = 30
 
 
@@ -30,7 +34,7 @@ def measure(bench: Bench, store: Tidemark, fleet: Fleet) -> None:
     bench.expect(store, "stored samples", fleet.stored(store), 3 * fleet.samples)
 
 
-def run(bench: Bench, series: int = Size(20_000, 100), scrapes: int = Size(720, 10)) -> None:
+def run(bench: Bench, series: int = SERIES, scrapes: int = SCRAPES) -> None:
     end_s = int(time.time()) // DAY_S * DAY_S - DAY_S // 4
     fleet = Fleet(series, scrapes, INTERVAL_S, end_s, at_once=120)
     bench.each(measure, fleet, settings={"ha.replica_label": "", **NO_SELF_SCRAPE})

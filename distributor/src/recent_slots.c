@@ -6,7 +6,7 @@
 #include <string.h>
 
 /* Each half is open-addressed, and at most half full. */
-#define SLOTS (2 * TIDE__RECENT_SLOTS_MIN)
+#define SLOTS ((size_t)2 * TIDE__RECENT_SLOTS_MIN)
 
 void tide__recent_slots_init(struct tide__recent_slots *slots)
 {

@@ -29,7 +29,7 @@ static uint32_t compaction_cores(void)
 {
     const uint64_t quota = tide_cpu_quota("");
     const bool is_limited = quota < (uint64_t)sysconf(_SC_NPROCESSORS_ONLN);
-    const uint64_t count = is_limited ? (quota + 1) / 2 : cores();
+    const uint64_t count = is_limited ? tide_min_u64((quota + 1) / 2, cores()) : cores();
 
     return count < TIDE_COMPACTOR_THREADS_MAX ? (uint32_t)count : TIDE_COMPACTOR_THREADS_MAX;
 }

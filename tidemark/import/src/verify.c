@@ -458,8 +458,9 @@ int tide__import_verify(struct import *import)
     if (import->samples == 0 && v.differing_windows == 0)
         tide__import_fail(import, TIDE_ERR_NOT_FOUND,
                           &(struct tide_diag){"neither side has a selected sample"});
-    printf("%s %" PRIu64 " samples: %u of %zu time ranges differ",
-           import->has_failed ? "failed after" : "compared", atomic_load(&import->samples),
-           atomic_load(&v.differing_windows), v.window_count);
+    printf("%s %" PRIu64 " samples", import->has_failed ? "failed after" : "compared",
+           atomic_load(&import->samples));
+    if (!import->has_failed || v.differing_windows > 0) /* A failure must not look like a match. */
+        printf(": %u of %zu time ranges differ", atomic_load(&v.differing_windows), v.window_count);
     return tide__import_finish(import, v.differing_windows == 0);
 }

@@ -115,7 +115,7 @@ static bool sample_at(const struct tide_series_samples *samples, int64_t ts_ms, 
 {
     const size_t at = tide_search_times(samples->times_ms, samples->count, ts_ms);
 
-    if (at == samples->count || samples->times_ms[at] != ts_ms)
+    if (at >= samples->count || samples->times_ms[at] != ts_ms)
         return false;
     *out = (struct sample){
         samples->values[at], samples->histograms == NULL ? NULL : samples->histograms[at],

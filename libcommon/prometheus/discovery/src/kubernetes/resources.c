@@ -120,8 +120,8 @@ static void convert_service(struct tide__provider *p, const struct tide_json_val
         COPY("service_type", service, "spec.type");
         COPY("service_cluster_ip", service, "spec.clusterIP");
         COPY("service_external_name", service, "spec.externalName");
-        SET("service_loadbalancer_ip",
-            ips.len > 0 ? tide_buf_view(&ips) : TEXT(service, "spec.loadBalancerIP"));
+        COPY("service_loadbalancer_ip", service, "spec.loadBalancerIP");
+        SET("service_loadbalancer_ips", tide_buf_view(&ips));
         COPY("service_port_name", port, "name");
         COPY("service_port_number", port, "port");
         COPY("service_port_protocol", port, "protocol");
