@@ -7,8 +7,11 @@
 #include "tide/base/code_probe.h"
 #include "tide/base/integer.h"
 
-/* A replica that makes no progress for so long is away. */
-#define STALL_MS 60000
+/* A replica is away if a scrape is overdue by so much, and it makes no progress for so long.
+ * Prometheus retries at least every five seconds. Shards are flushed one after another, so only the
+ * short time may add up. */
+#define OVERDUE_MS 60000
+#define STALL_MS 15000
 #define POLL_MS 500
 
 static bool has_choices(const void *, const struct head *head)
@@ -36,6 +39,7 @@ int64_t tide__await_replicas(struct tide_shard *shard, const _Atomic bool *stop)
     struct shard_state *state = tide__shard_state(shard);
     const int64_t requested_ms = tide_clock_wall_ms();
     int64_t progress_ms = tide_clock_mono_ms(), last_ms = INT64_MIN, since_ms;
+    int64_t skipped_ms = OVERDUE_MS / 2;
 
     for (;;) {
         int64_t awaited_ms;
@@ -50,10 +54,13 @@ int64_t tide__await_replicas(struct tide_shard *shard, const _Atomic bool *stop)
         if (awaited_ms != last_ms) {
             last_ms = awaited_ms;
             progress_ms = tide_clock_mono_ms();
-        } else if (tide_clock_mono_ms() - progress_ms >= STALL_MS) {
-            /* Its other series, also in other shards, have stopped at about the same time. */
+        } else if (tide_clock_mono_ms() - progress_ms >= STALL_MS &&
+                   tide_clock_wall_ms() - awaited_ms >= OVERDUE_MS) {
+            /* Its other series, also in other shards, have stopped at about the same time. If they
+             * have not, doubling bounds the number of waits. */
             TIDE_CODE_PROBE("flush: an HA replica that it waits for is away");
-            atomic_store(away_before_ms, tide_min_i64(awaited_ms + STALL_MS / 2, requested_ms));
+            atomic_store(away_before_ms, tide_min_i64(awaited_ms + skipped_ms, requested_ms));
+            skipped_ms = tide_min_i64(2 * skipped_ms, INT32_MAX);
             continue;
         }
         TIDE_CODE_PROBE("flush: it waits for an HA replica");

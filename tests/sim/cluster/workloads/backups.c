@@ -15,6 +15,8 @@
 /* So many backups begin before the last one. Each costs about a tenth of a run. */
 #define ROUNDS 2
 #define OPTIONS " --path-style --timeout 20s"
+/* A flush may wait for a minute for an HA replica that has stopped. */
+#define BACKUP_OPTIONS " --path-style --timeout 2m"
 #define SCHEDULED_PLACE "s3://backups/scheduled"
 /* The manifest of shard 0 is the last object of a backup. */
 #define SCHEDULED_MANIFESTS "backups/scheduled/store/manifests/0/"
@@ -36,7 +38,7 @@ static bool back_up_by_command(struct backup *out)
     /* After a loss the installation has a new ID, and a restore would ask which one is meant. */
     snprintf(out->place, sizeof(out->place), "s3://backups/%d", losses);
     out->began_us = sim_now();
-    status = cluster_run(BACKUP_HOST, "backup --to %s --url http://%s:9009 --keep 1" OPTIONS,
+    status = cluster_run(BACKUP_HOST, "backup --to %s --url http://%s:9009 --keep 1" BACKUP_OPTIONS,
                          out->place, cluster_entry()->name);
     return status == 0 && losses == model_loss_count() &&
            queries_were_expected_since(out->began_us);
