@@ -24,6 +24,15 @@ void tide__head_note_deletion(struct head *head)
     pthread_mutex_unlock(&head->arrivals_lock);
 }
 
+void tide__head_inherit_arrivals(struct head *head, struct head *from)
+{
+    pthread_mutex_lock(&from->arrivals_lock);
+    head->items = from->items;
+    head->results = from->results;
+    head->deleted_ms = from->deleted_ms;
+    pthread_mutex_unlock(&from->arrivals_lock);
+}
+
 /* Copies the arrivals of a head, and returns their number. */
 static size_t copy_arrivals(struct head *head, struct tide_arrival out[2 * TIDE_ARRIVALS_MAX + 1])
 {

@@ -55,6 +55,8 @@ struct head {
  * NULL. */
 void tide__head_note_push(struct head *head, const struct tide_apply *apply);
 void tide__head_note_deletion(struct head *head);
+/* Gives a head that nobody uses yet what has arrived at the one that it was made of. */
+void tide__head_inherit_arrivals(struct head *head, struct head *from);
 
 /* A flush that has begun; see flush_seal.c. */
 struct seal {

@@ -261,8 +261,11 @@ static enum tide_err keep_heads(struct shard_state *half, const struct shard_sta
     for (struct head *head = tide__state_head_next(half, NULL), *next;
          head != NULL && err == TIDE_OK; head = next) {
         const uint64_t kept = tide_keys_count(tide__state_keys(half, head->tenant));
+        struct head *original = tide__state_head_find(whole, head->signal->id, head->tenant);
 
         next = tide__state_head_next(half, head);
+        if (original != NULL) /* Rulers may not have asked for its late items yet. */
+            tide__head_inherit_arrivals(head, original);
         if (kept == 0) {
             tide__state_head_remove(half, head);
         } else if (kept < tide_keys_count(tide__state_keys(whole, head->tenant))) {

@@ -101,9 +101,9 @@ static void check_value(const struct result *result, int64_t known_us)
                  result->value, (double)time_us / SIM_SECOND, least, most);
 }
 
-/* Results are written before the state of their group, so a fault can repeat an evaluation. If the
- * first result has been flushed by then, the larger one counts. That harms nobody, because both are
- * results of the rule for that time, as check_value() verifies, and only one is returned. */
+/* Results are written before the state of their group, so a fault can repeat an evaluation. That
+ * harms nobody, because both are results of the rule for that time, as check_value() verifies, and
+ * only one is returned. */
 static bool is_same_or_repeated(const struct result *old, const struct result *now)
 {
     const bool may_be_repeated =
