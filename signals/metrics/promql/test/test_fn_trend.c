@@ -212,9 +212,9 @@ static double quantile_of(double q, const double *values, size_t count)
 
     memcpy(sorted, values, count * sizeof(*values));
     qsort(sorted, count, sizeof(*sorted), compare);
-    if (part == 0)
+    if (part == 0 || sorted[low] == sorted[low + 1])
         return sorted[low];
-    return sorted[low] * (1 - part) + sorted[low + 1 < count ? low + 1 : count - 1] * part;
+    return sorted[low] * (1 - part) + sorted[low + 1] * part;
 }
 
 static bool quantile(const struct fn_series *f, const struct fn_eval *e, size_t s, double *out)
