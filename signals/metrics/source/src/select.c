@@ -69,6 +69,10 @@ enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
 
     *out = (struct tide_merge_input){.index = entry->index,
                                      .shard = tide__input_shard(entry),
+                                     .omits_deleted = entry->min_ms <= a->list.maxt_ms &&
+                                                      entry->max_ms >= a->list.mint_ms,
+                                     .deleted_min_ms = tide_max_i64(entry->min_ms, a->list.mint_ms),
+                                     .deleted_max_ms = tide_min_i64(entry->max_ms, a->list.maxt_ms),
                                      .min_ms = entry->min_ms,
                                      .max_ms = entry->max_ms,
                                      .is_remote = tide_block_is_remote(a->blocks[i]),

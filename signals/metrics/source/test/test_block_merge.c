@@ -15,7 +15,7 @@
  * batches. */
 #define SCALE INT64_C(100000)
 #define SLICE_MS (10 * SCALE)
-#define TOMBSTONES 4u
+#define TOMBSTONES 8u
 
 static struct world world;
 static size_t order[SERIES_MAX]; /* The series in the order of blocks. */
@@ -135,13 +135,26 @@ static int64_t time_draw(int64_t unlimited_ms)
 static void test_block_merge__gives_the_samples_of_the_model(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_matcher odd;
+    /* Tombstones are found by a literal label, unless they have none or it may be missing. */
+    static const struct {
+        enum tide_match_op op;
+        const char *name, *value;
+    } texts[] = {{TIDE_MATCH_EQ, "odd", "yes"},
+                 {TIDE_MATCH_RE, "n", "s1|s2|s17"},
+                 {TIDE_MATCH_EQ, "__name__", "metric"},
+                 {TIDE_MATCH_EQ, "odd", ""},
+                 {TIDE_MATCH_RE, "n", "s1.*"},
+                 {TIDE_MATCH_RE, "odd", "|no"},
+                 {TIDE_MATCH_EQ, "n", "s4"}};
+    enum { MATCHERS = sizeof(texts) / sizeof(texts[0]) };
+    struct tide_matcher matchers[MATCHERS];
     unsigned in_inputs = 0;
 
     (void)state;
-    assert_int_equal(
-        tide_matcher_init(&odd, TIDE_MATCH_EQ, TIDE_SLICE("odd"), TIDE_SLICE("yes"), arena, NULL),
-        TIDE_OK);
+    for (size_t i = 0; i < MATCHERS; i++)
+        assert_int_equal(tide_matcher_init(&matchers[i], texts[i].op, tide_slice_str(texts[i].name),
+                                           tide_slice_str(texts[i].value), arena, NULL),
+                         TIDE_OK);
     for (uint64_t seed = 0; seed < 12; seed++) {
         struct tide_block_merge_source sources[INPUTS_MAX];
         struct tide_tombstone tombstones[TOMBSTONES];
@@ -172,8 +185,8 @@ static void test_block_merge__gives_the_samples_of_the_model(void **state)
                                         .tenant = TENANT,
                                         .min_ms = time_draw(INT64_MIN),
                                         .max_ms = time_draw(INT64_MAX),
-                                        .matchers = &odd,
-                                        .matcher_count = draw(&world) % 2};
+                                        .matchers = &matchers[draw(&world) % (MATCHERS - 1)],
+                                        .matcher_count = draw(&world) % 3};
         merge_compare(&options);
         options.read_bytes_max *= seed % 2;
         options.select.mint_ms = time_draw(INT64_MIN);
@@ -183,7 +196,8 @@ static void test_block_merge__gives_the_samples_of_the_model(void **state)
             tide_block_unref(sources[i].block);
     }
     assert_true(in_inputs >= 6);
-    tide_matcher_release(&odd);
+    for (size_t i = 0; i < MATCHERS; i++)
+        tide_matcher_release(&matchers[i]);
     tide_arena_free(arena);
 }
 

@@ -131,8 +131,8 @@ enum tide_err tide_block_list_without(struct tide_block *block, const struct tid
 
     if (err == TIDE_OK && symbol.id != TIDE_BLOCK_INDEX_NONE)
         err = tide__index_candidates(&l.reader, select, &l.candidates);
-    for (size_t i = 0; err == TIDE_OK && i < tombstone_count && l.candidates.count > 0; i++)
-        err = tide__index_hide(&l.reader, tombstones[i], &l.candidates);
+    if (err == TIDE_OK)
+        err = tide__index_hide(&l.reader, tombstones, tombstone_count, &l.candidates);
     if (err == TIDE_OK && l.candidates.count > 0)
         err = symbols_list(&l, name.len == 0 ? NULL : &symbol);
     tide_ranges_deinit(&l.candidates);

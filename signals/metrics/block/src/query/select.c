@@ -127,19 +127,32 @@ enum tide_err tide__index_candidates(const struct tide_block_index_reader *reade
 }
 
 enum tide_err tide__index_hide(const struct tide_block_index_reader *reader,
-                               const struct tide_tombstone *tombstone, struct tide_ranges *series)
+                               const struct tide_tombstone *const *tombstones, size_t count,
+                               struct tide_ranges *series)
 {
-    struct tide_ranges hidden = {.memory.limits = reader->limits};
+    struct tide_ranges hidden = {.memory.limits = reader->limits}, matched = hidden;
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < series->count; i++)
-        err = tide_ranges_add(&hidden, tide_ranges_at(series, i).first,
-                              tide_ranges_at(series, i).end);
+    if (count == 0 || series->count == 0)
+        return TIDE_OK;
+    /* Each begins with one range, and all are subtracted at once. Otherwise the time would grow
+     * with the product of tombstones and ranges. */
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        tide_ranges_clear(&matched);
+        err = tide_ranges_add(&matched, tide_ranges_at(series, 0).first,
+                              tide_ranges_at(series, series->count - 1).end);
+        if (err == TIDE_OK)
+            err = tide_block_index_match(reader, tombstones[i]->matchers,
+                                         tombstones[i]->matcher_count, &matched);
+        for (size_t k = 0; err == TIDE_OK && k < matched.count; k++)
+            err = tide_ranges_add(&hidden, tide_ranges_at(&matched, k).first,
+                                  tide_ranges_at(&matched, k).end);
+    }
     if (err == TIDE_OK)
-        err =
-            tide_block_index_match(reader, tombstone->matchers, tombstone->matcher_count, &hidden);
+        err = tide_ranges_sort(&hidden);
     if (err == TIDE_OK)
         err = tide_ranges_subtract(series, &hidden);
+    tide_ranges_deinit(&matched);
     tide_ranges_deinit(&hidden);
     return err;
 }
@@ -158,8 +171,8 @@ enum tide_err tide_block_select_without(struct tide_block *block, const struct t
 
     diag.text[0] = '\0';
     err = tide__index_candidates(&reader, select, &series);
-    for (size_t i = 0; err == TIDE_OK && i < tombstone_count; i++)
-        err = tide__index_hide(&reader, tombstones[i], &series);
+    if (err == TIDE_OK)
+        err = tide__index_hide(&reader, tombstones, tombstone_count, &series);
     if (err == TIDE_OK)
         err = tide__index_filter(&reader, select, select->any_order ? limit : UINT64_MAX, &series);
     if (err != TIDE_OK) {

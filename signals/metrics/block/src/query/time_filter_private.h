@@ -37,10 +37,10 @@ enum tide__presence tide__series_test(const struct tide__time_filter *times,
 TIDE_CHECK_RESULT enum tide_err tide__index_candidates(const struct tide_block_index_reader *reader,
                                                        const struct tide_select *select,
                                                        struct tide_ranges *out);
-/* Removes the series that a tombstone matches. */
+/* Removes the series that one of some tombstones matches. */
 TIDE_CHECK_RESULT enum tide_err tide__index_hide(const struct tide_block_index_reader *reader,
-                                                 const struct tide_tombstone *tombstone,
-                                                 struct tide_ranges *series);
+                                                 const struct tide_tombstone *const *tombstones,
+                                                 size_t count, struct tide_ranges *series);
 /* Keeps the series in the time range and the range of keys of a selection (select.c). May stop
  * when it has found `enough`. */
 TIDE_CHECK_RESULT enum tide_err tide__index_filter(const struct tide_block_index_reader *reader,

@@ -3,6 +3,7 @@
 
 #include "downsample/downsample_private.h"
 #include "sample_fragments_private.h"
+#include "tombstone_index_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/block/exemplars.h"
@@ -36,9 +37,11 @@ struct tide_block_merge {
     struct input **queue;
     size_t queue_count;
     unsigned unchecked;
-    /* The tombstones that apply to some block. The first matched_count match the current series. */
-    const struct tide_tombstone **tombstones;
+    /* The tombstones that apply to some block, and those that match the current series. */
+    const struct tide_tombstone **tombstones, **matched;
     size_t tombstone_count, matched_count;
+    struct tide__tombstone_index tombstone_index;
+    struct tide_arena *index_arena;
 
     struct input *current;  /* The inputs that have the current series. */
     int64_t min_ms, max_ms; /* The times of its samples, within those of the selection. */
@@ -114,6 +117,23 @@ static enum tide_err advance(struct tide_block_merge *m, struct tide_diag *diag)
     return TIDE_OK;
 }
 
+static void find_matched(struct tide_block_merge *m)
+{
+    const struct tide__tombstone_index *index = &m->tombstone_index;
+    const struct tide_labels labels = m->current->labels;
+    const struct tide_tombstone **end = m->matched;
+
+    for (size_t i = 0; i < index->name_count; i++)
+        end = tide__tombstone_index_find(
+            index, (struct tide_label){index->names[i], tide_labels_get(labels, index->names[i])},
+            end);
+    m->matched_count = 0;
+    for (const struct tide_tombstone **t = m->matched; t < end; t++)
+        if ((*t)->min_ms <= m->max_ms && (*t)->max_ms >= m->min_ms &&
+            tide_matchers_match((*t)->matchers, (*t)->matcher_count, labels))
+            m->matched[m->matched_count++] = *t;
+}
+
 static void series_begin(struct tide_block_merge *m)
 {
     const struct tide_select *select = &m->options.select;
@@ -128,16 +148,7 @@ static void series_begin(struct tide_block_merge *m)
     m->max_ms = max_ms < select->maxt_ms ? max_ms : select->maxt_ms;
     m->is_read = m->min_ms > m->max_ms;
     m->batch_ms = m->aggregate = 0;
-    m->matched_count = 0;
-    for (size_t i = 0; i < m->tombstone_count; i++) {
-        const struct tide_tombstone *t = m->tombstones[i];
-
-        if (t->min_ms > m->max_ms || t->max_ms < m->min_ms ||
-            !tide_matchers_match(t->matchers, t->matcher_count, m->current->labels))
-            continue;
-        m->tombstones[i] = m->tombstones[m->matched_count];
-        m->tombstones[m->matched_count++] = t;
-    }
+    find_matched(m);
 }
 
 enum tide_err tide_block_merge_next(struct tide_block_merge *m, struct tide_labels *labels,
@@ -186,8 +197,8 @@ static enum tide_err fragments_read(struct tide_block_merge *m, int64_t min_ms, 
         if (err == TIDE_OK)
             err = tide__fragments_add(&m->fragments, &samples, 0, samples.count);
         for (size_t i = 0; err == TIDE_OK && i < m->matched_count; i++)
-            if (deletes(m->tombstones[i], input->source))
-                err = tide__fragments_delete(&m->fragments, first, m->tombstones[i]);
+            if (deletes(m->matched[i], input->source))
+                err = tide__fragments_delete(&m->fragments, first, m->matched[i]);
     }
     return err;
 }
@@ -473,6 +484,7 @@ void tide_block_merge_free(struct tide_block_merge *m)
     tide_mem_free(m->queue);
     tide_mem_free(m->read);
     tide_mem_free(m->tombstones);
+    tide_arena_free(m->index_arena);
     tide_mem_free(m->fragments.of);
     tide__merge_memo_free(m->memo);
     tide_arena_free(m->arena);
@@ -507,7 +519,7 @@ static enum tide_err inputs_open(struct tide_block_merge *m)
     return TIDE_OK;
 }
 
-static void tombstones_choose(struct tide_block_merge *m)
+static enum tide_err tombstones_choose(struct tide_block_merge *m)
 {
     for (size_t i = 0; i < m->options.tombstone_count; i++) {
         const struct tide_tombstone *t = &m->options.tombstones[i];
@@ -522,6 +534,16 @@ static void tombstones_choose(struct tide_block_merge *m)
         if (applies)
             m->tombstones[m->tombstone_count++] = t;
     }
+    if (m->tombstone_count == 0)
+        return TIDE_OK;
+    m->index_arena = tide_arena_new(0);
+    if (m->index_arena != NULL)
+        m->matched = tide_arena_new_array(m->index_arena, m->tombstone_count,
+                                          sizeof(const struct tide_tombstone *));
+    if (m->matched == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    return tide__tombstone_index_init(m->tombstones, m->tombstone_count, m->index_arena,
+                                      &m->tombstone_index);
 }
 
 enum tide_err tide_block_merge_new(const struct tide_block_merge_options *options,
@@ -542,11 +564,12 @@ enum tide_err tide_block_merge_new(const struct tide_block_merge_options *option
             m->arena != NULL)
             err = inputs_open(m);
     }
+    if (err == TIDE_OK)
+        err = tombstones_choose(m);
     if (err != TIDE_OK) {
         tide_block_merge_free(m);
         return tide_diag_err(diag, err, "failed to start merging blocks: %s", tide_err_text(err));
     }
-    tombstones_choose(m);
     *out = m;
     return TIDE_OK;
 }

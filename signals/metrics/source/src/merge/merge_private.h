@@ -2,6 +2,8 @@
 #ifndef TIDE_SOURCE_MERGE_MERGE_PRIVATE_H
 #define TIDE_SOURCE_MERGE_MERGE_PRIVATE_H
 
+#include "tombstone_index_private.h"
+
 #include "sample_fragments_private.h"
 
 #include "tide/signal/query_memory.h"
@@ -26,9 +28,21 @@ struct tide__merge_input {
     const uint32_t *keys;
     const uint64_t *fingerprints;
     int64_t min_ms, max_ms, resolution_ms, samples_max_ms;
-    uint32_t *tombstones; /* The numbers of those that may delete some of its samples. */
-    size_t tombstone_count;
+    bool omits_deleted; /* See tide_merge_input. */
+    int64_t deleted_min_ms, deleted_max_ms;
+    bool has_tombstones; /* Some may delete its samples. */
 };
+
+static inline bool tide__merge_may_delete(const struct tide_tombstone *t,
+                                          const struct tide__merge_input *input)
+{
+    const bool is_omitted = input->omits_deleted && t->step_ms == 0 &&
+                            t->min_ms <= input->deleted_min_ms &&
+                            t->max_ms >= input->deleted_max_ms;
+
+    return t->shard == input->shard && t->index > input->index && t->min_ms <= input->max_ms &&
+           t->max_ms >= input->min_ms && !is_omitted;
+}
 
 static inline void tide__merge_hashes_forget(struct tide__merge_input *input)
 {
@@ -78,6 +92,7 @@ struct tide__merge {
     size_t start_capacity, word_capacity;
     struct tide_tombstone *tombstones; /* Only tombstones that may delete samples. */
     size_t tombstone_count;
+    struct tide__tombstone_index tombstone_index;
     uint8_t tenant_bytes[];
 };
 

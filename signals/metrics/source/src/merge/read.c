@@ -74,27 +74,54 @@ struct reader {
     struct tide_diag *diag; /* For errors of this read. */
     /* For each sample of a fragment, whether downsampled data overrides it. */
     struct tide_buf replaced;
-    uint8_t *matched; /* For each tombstone, whether its matchers accept the series. */
+    /* The tombstones whose matchers accept the series. There is room for all. */
+    const struct tide_tombstone **matched;
+    size_t matched_count;
+    bool knows_matched;
 };
-enum { NOT_TESTED, MATCHES, OTHER };
 
 /* ---- Fragments ---- */
 
-/* Finds out whether the matchers of a tombstone accept the series, unless that is known. */
-static enum tide_err match_find(struct reader *rd, size_t series, size_t tombstone)
+static enum tide_err matches(struct reader *rd, size_t series, const struct tide_tombstone *t,
+                             bool *out)
 {
-    const struct tide_tombstone *t = &rd->merge->tombstones[tombstone];
     enum tide_err err = TIDE_OK;
 
-    if (rd->matched[tombstone] != NOT_TESTED)
-        return TIDE_OK;
-    rd->matched[tombstone] = MATCHES;
-    for (size_t i = 0; i < t->matcher_count && rd->matched[tombstone] == MATCHES; i++) {
+    *out = true;
+    for (size_t i = 0; i < t->matcher_count && *out; i++) {
         struct tide_slice value;
 
         err = tide_series_label_values(&rd->merge->base, series, 1, t->matchers[i].name, &value);
-        if (err != TIDE_OK || !tide_matcher_match(&t->matchers[i], value))
-            rd->matched[tombstone] = OTHER;
+        *out = err == TIDE_OK && tide_matcher_match(&t->matchers[i], value);
+    }
+    return err;
+}
+
+/* Sets rd->matched, unless that is known. */
+static enum tide_err matched_find(struct reader *rd, size_t series)
+{
+    const struct tide__tombstone_index *index = &rd->merge->tombstone_index;
+    const struct tide_tombstone **end = rd->matched;
+    enum tide_err err = TIDE_OK;
+
+    if (rd->knows_matched)
+        return TIDE_OK;
+    rd->knows_matched = true;
+    rd->matched_count = 0;
+    for (size_t i = 0; err == TIDE_OK && i < index->name_count; i++) {
+        struct tide_label label = {.name = index->names[i]};
+
+        if (label.name.len > 0)
+            err = tide_series_label_values(&rd->merge->base, series, 1, label.name, &label.value);
+        if (err == TIDE_OK)
+            end = tide__tombstone_index_find(index, label, end);
+    }
+    for (const struct tide_tombstone **t = rd->matched; err == TIDE_OK && t < end; t++) {
+        bool is_match;
+
+        err = matches(rd, series, *t, &is_match);
+        if (is_match)
+            rd->matched[rd->matched_count++] = *t;
     }
     return err;
 }
@@ -113,11 +140,10 @@ static enum tide_err fragments_delete(struct reader *rd, const struct tide__merg
                                       size_t series, size_t first)
 {
     const bool is_partial = may_be_partial(rd, &rd->fragments.of[first]);
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = matched_find(rd, series);
 
-    for (size_t k = 0; err == TIDE_OK && k < input->tombstone_count; k++) {
-        const size_t t = input->tombstones[k];
-        const struct tide_tombstone *tombstone = &rd->merge->tombstones[t];
+    for (size_t k = 0; err == TIDE_OK && k < rd->matched_count; k++) {
+        const struct tide_tombstone *tombstone = rd->matched[k];
         /* A partial fragment also counts samples before its first and after its last one. */
         bool overlaps =
             is_partial && rd->mint_ms <= tombstone->max_ms && rd->maxt_ms >= tombstone->min_ms;
@@ -126,9 +152,7 @@ static enum tide_err fragments_delete(struct reader *rd, const struct tide__merg
             overlaps =
                 rd->fragments.of[i].times_ms[0] <= tombstone->max_ms &&
                 rd->fragments.of[i].times_ms[rd->fragments.of[i].count - 1] >= tombstone->min_ms;
-        if (overlaps)
-            err = match_find(rd, series, t);
-        if (!overlaps || rd->matched[t] != MATCHES)
+        if (!overlaps || !tide__merge_may_delete(tombstone, input))
             continue;
         /* If the last sample of a window is deleted, the one before it is needed. */
         if (is_partial)
@@ -285,7 +309,7 @@ static enum tide_err fragments_gather(struct reader *rd, size_t series)
     enum tide_err err = TIDE_OK;
 
     rd->fragments.count = rd->share_count = 0;
-    memset(rd->matched, NOT_TESTED, merge->tombstone_count);
+    rd->knows_matched = false;
     for (; err == TIDE_OK && word < end; word++) {
         const struct tide__merge_input *input = &merge->inputs[word->input];
         struct input_read *read = &rd->inputs[word->input];
@@ -298,7 +322,7 @@ static enum tide_err fragments_gather(struct reader *rd, size_t series)
         if (samples->count == 0)
             continue;
         err = tide__fragments_add(&rd->fragments, samples, 0, samples->count);
-        if (err == TIDE_OK && input->tombstone_count > 0)
+        if (err == TIDE_OK && input->has_tombstones)
             err = fragments_delete(rd, input, series, first);
         if ((input->overrides || input->overridden) && rd->fragments.count > first) {
             rd->shares[rd->share_count++] = (struct share){input, first, rd->fragments.count};
@@ -456,7 +480,7 @@ static enum tide_err input_read(struct reader *rd, uint32_t number, int64_t mint
     const struct tide__merge_input *input = &rd->merge->inputs[number];
     const struct tide__merge_range range = rd->ranges.of[number];
     const bool reads_all = input->overridden || rd->full == FULL_ALL ||
-                           (rd->full == FULL_WITH_TOMBSTONES && input->tombstone_count > 0);
+                           (rd->full == FULL_WITH_TOMBSTONES && input->has_tombstones);
     struct input_read *read = &rd->inputs[number];
     struct tide_batch *batch = &read->batch;
     enum tide_err err;
@@ -586,14 +610,15 @@ static enum tide_err reader_new(struct tide__merge *merge, struct reader **out)
 
     if (rd == NULL)
         return TIDE_ERR_NO_MEMORY;
-    *rd = (struct reader){.merge = merge,
-                          .merge_id = merge->id,
-                          .memory.limits = merge->memory.limits,
-                          .input_count = merge->input_count,
-                          .inputs = tide_mem_array(merge->input_count, sizeof(*rd->inputs)),
-                          .open = tide_mem_array(merge->input_count, sizeof(*rd->open)),
-                          .shares = tide_mem_array(merge->input_count, sizeof(*rd->shares)),
-                          .matched = tide_mem_array(merge->tombstone_count, 1)};
+    *rd = (struct reader){
+        .merge = merge,
+        .merge_id = merge->id,
+        .memory.limits = merge->memory.limits,
+        .input_count = merge->input_count,
+        .inputs = tide_mem_array(merge->input_count, sizeof(*rd->inputs)),
+        .open = tide_mem_array(merge->input_count, sizeof(*rd->open)),
+        .shares = tide_mem_array(merge->input_count, sizeof(*rd->shares)),
+        .matched = tide_mem_array(merge->tombstone_count, sizeof(const struct tide_tombstone *))};
     if (rd->inputs == NULL || rd->open == NULL || rd->shares == NULL || rd->matched == NULL ||
         tide__merge_ranges_init(&rd->ranges, merge) != TIDE_OK ||
         tide__merge_ranges_init(&rd->announced, merge) != TIDE_OK ||

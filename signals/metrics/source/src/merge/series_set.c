@@ -200,49 +200,21 @@ void tide__merge_ranges_find(struct tide__merge_ranges *ranges, const struct tid
 
 /* ---- Tombstones ---- */
 
-static bool may_delete(const struct tide_tombstone *t, const struct tide__merge_input *input)
+/* Returns whether a tombstone concerns some input, and marks those. */
+static bool mark_inputs(struct tide__merge *merge, const struct tide_tombstone *t)
 {
-    return t->shard == input->shard && t->index > input->index && t->min_ms <= input->max_ms &&
-           t->max_ms >= input->min_ms;
-}
+    bool concerns_some = false;
 
-/* Lists the tombstones of an input, and copies those that no other input needed. copies has the
- * number of each tombstone's copy plus 1, or 0. */
-static enum tide_err input_tombstones(struct tide__merge *merge, struct tide__merge_input *input,
-                                      const struct tide_merge_options *options, uint32_t *copies)
-{
-    size_t count = 0;
-
-    for (size_t i = 0; i < options->tombstone_count; i++)
-        count += may_delete(&options->tombstones[i], input);
-    if (count == 0)
-        return TIDE_OK;
-    input->tombstones =
-        tide_arena_new_array(merge->memory.arena, count, sizeof(*input->tombstones));
-    if (input->tombstones == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < options->tombstone_count; i++) {
-        const struct tide_tombstone *t = &options->tombstones[i];
-
-        if (!may_delete(t, input) || !tide_slice_eq(t->tenant, options->tenant))
-            continue;
-        if (copies[i] == 0) {
-            const enum tide_err err = tide_tombstone_copy(
-                merge->memory.arena, t, &merge->tombstones[merge->tombstone_count]);
-
-            if (err != TIDE_OK)
-                return err;
-            copies[i] = (uint32_t)++merge->tombstone_count;
-        }
-        input->tombstones[input->tombstone_count++] = copies[i] - 1;
-    }
-    return TIDE_OK;
+    for (size_t i = 0; i < merge->input_count; i++)
+        if (tide__merge_may_delete(t, &merge->inputs[i]))
+            concerns_some = merge->inputs[i].has_tombstones = true;
+    return concerns_some;
 }
 
 static enum tide_err tombstones_copy(struct tide__merge *merge,
                                      const struct tide_merge_options *options)
 {
-    uint32_t *copies;
+    const struct tide_tombstone **copies;
     enum tide_err err = TIDE_OK;
 
     if (options->tombstone_count == 0)
@@ -252,11 +224,23 @@ static enum tide_err tombstones_copy(struct tide__merge *merge,
         return TIDE_ERR_NO_MEMORY;
     merge->tombstones = tide_arena_new_array(merge->memory.arena, options->tombstone_count,
                                              sizeof(*merge->tombstones));
-    copies = tide_arena_new_array(merge->memory.arena, options->tombstone_count, sizeof(*copies));
+    copies = tide_arena_new_array(merge->memory.arena, options->tombstone_count,
+                                  sizeof(const struct tide_tombstone *));
     if (merge->tombstones == NULL || copies == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; err == TIDE_OK && i < merge->input_count; i++)
-        err = input_tombstones(merge, &merge->inputs[i], options, copies);
+    for (size_t i = 0; err == TIDE_OK && i < options->tombstone_count; i++) {
+        const struct tide_tombstone *t = &options->tombstones[i];
+        struct tide_tombstone *copy = &merge->tombstones[merge->tombstone_count];
+
+        if (!tide_slice_eq(t->tenant, options->tenant) || !mark_inputs(merge, t))
+            continue;
+        err = tide_tombstone_copy(merge->memory.arena, t, copy);
+        if (err == TIDE_OK)
+            copies[merge->tombstone_count++] = copy;
+    }
+    if (err == TIDE_OK)
+        err = tide__tombstone_index_init(copies, merge->tombstone_count, merge->memory.arena,
+                                         &merge->tombstone_index);
     return err == TIDE_OK ? tide_query_memory_charge(&merge->memory, 0) : err;
 }
 
@@ -322,6 +306,9 @@ static enum tide_err inputs_take(struct tide__merge *merge, const struct tide_me
             .set = inputs[i].set,
             .index = inputs[i].index,
             .shard = inputs[i].shard,
+            .omits_deleted = inputs[i].omits_deleted,
+            .deleted_min_ms = inputs[i].deleted_min_ms,
+            .deleted_max_ms = inputs[i].deleted_max_ms,
             .by_labels = inputs[i].by_labels,
             .present = inputs[i].present,
             .precedence = inputs[i].precedence,

@@ -32,6 +32,9 @@ struct tide_merge_input {
      * none does. */
     uint64_t index;
     uint32_t shard;
+    /* The set already lacks the series of each tombstone that deletes this whole time range. */
+    bool omits_deleted;
+    int64_t deleted_min_ms, deleted_max_ms;
     /* The time range of all its samples, both inclusive. The input is not read for other times.
      * Both 0: the range is not known. */
     int64_t min_ms, max_ms;
