@@ -10,9 +10,9 @@
 #include "tide/base/number.h"
 #include "tide/base/text.h"
 #include "tide/base/utf8.h"
+#include "tide/labels/symbols.h"
 
 #include <math.h>
-#include <stdio.h>
 
 /* Series that are read together. */
 #define READ_SERIES 64u
@@ -30,7 +30,7 @@ struct latest {
     int64_t ts_ms;
     double value;
     const struct tide_histogram *histogram; /* NULL: the sample is a float. */
-    enum escaping escaping;                 /* That of the response, on which its order depends. */
+    struct tide_slice family;               /* The name of its metric, as it is written. */
 };
 
 /* Returns whether the client accepts protobuf messages. Prometheus requests them only if it scrapes
@@ -62,11 +62,6 @@ static bool is_classic(const struct latest *item)
     return item->histogram != NULL && tide_histogram_is_custom(item->histogram);
 }
 
-static struct tide_slice metric_of(const struct latest *item)
-{
-    return tide_labels_get(item->labels, TIDE_SLICE(TIDE_LABEL_METRIC));
-}
-
 /* ---- Names ---- */
 
 static bool is_plain(uint32_t c, size_t at, bool colons)
@@ -75,73 +70,101 @@ static bool is_plain(uint32_t c, size_t at, bool colons)
                         (at > 0 && tide_is_digit((uint8_t)c)));
 }
 
-/* Reads a name as it is written, byte by byte. So names are compared without memory for copies. */
-struct spelling {
-    struct tide_slice name;
-    size_t at;
-    bool colons;
-    enum escaping escaping;
-    char piece[sizeof("_ffffffff_")]; /* What the last character has become. */
-    size_t piece_at;
-};
-
-static struct spelling spelling_of(struct tide_slice name, bool colons, enum escaping escaping)
+static bool stays(struct tide_slice name, bool colons, enum escaping escaping)
 {
-    struct spelling s = {.name = name, .colons = colons, .escaping = escaping};
-
-    if (escaping != UTF8 && tide_is_identifier(name, colons)) /* No scheme changes these. */
-        s.escaping = UTF8;
-    if (s.escaping == VALUES)
-        memcpy(s.piece, "U__", sizeof("U__"));
-    return s;
+    return escaping == UTF8 || tide_is_identifier(name, colons);
 }
 
-/* Returns the next byte, or -1 at the end. */
-static int next_byte(struct spelling *s)
+/* Returns a name as it is written, or a NULL pointer if there is no memory. */
+static struct tide_slice escape(struct tide_slice name, bool colons, enum escaping escaping,
+                                struct tide_arena *arena)
 {
-    if (s->piece[s->piece_at] != '\0')
-        return s->piece[s->piece_at++];
-    if (s->at >= s->name.len)
-        return -1;
-    if (s->escaping == UTF8)
-        return s->name.ptr[s->at++];
-    const size_t at = s->at;
-    const uint32_t c = tide_utf8_decode(s->name, &s->at);
+    struct tide_buf out = {0};
 
-    if (c != '_' && is_plain(c, at, s->colons))
-        return (int)c;
-    if (s->escaping == UNDERSCORES)
-        return '_';
-    if (s->escaping == VALUES && c != '_')
-        (void)snprintf(s->piece, sizeof(s->piece), "_%x_", c);
-    else
-        (void)snprintf(s->piece, sizeof(s->piece), "%s", c == '.' ? "_dot_" : "__");
-    s->piece_at = 1;
-    return s->piece[0];
+    if (stays(name, colons, escaping))
+        return name;
+    if (escaping == VALUES)
+        tide_buf_str(&out, "U__");
+    for (size_t next = 0; next < name.len;) {
+        const size_t at = next;
+        const uint32_t c = tide_utf8_decode(name, &next);
+
+        if (c != '_' && is_plain(c, at, colons))
+            tide_buf_byte(&out, (uint8_t)c);
+        else if (escaping == UNDERSCORES)
+            tide_buf_byte(&out, '_');
+        else if (escaping == VALUES && c != '_')
+            tide_buf_printf(&out, "_%x_", c);
+        else
+            tide_buf_str(&out, c == '.' ? "_dot_" : "__");
+    }
+    name = out.failed ? (struct tide_slice){} : tide_arena_copy(arena, tide_buf_view(&out));
+    tide_buf_deinit(&out);
+    return name;
 }
 
-/* Compares two names as they are written. */
-static int compare_names(struct tide_slice a, struct tide_slice b, bool colons,
-                         enum escaping escaping)
+/* Returns the name of label i. The buckets of a classic histogram need `le` for themselves. */
+static struct tide_slice label_name(const struct latest *item, size_t i)
 {
-    if (tide_slice_eq(a, b))
-        return 0;
-    struct spelling of_a = spelling_of(a, colons, escaping),
-                    of_b = spelling_of(b, colons, escaping);
-    int x, y;
+    const struct tide_slice name = item->labels.pairs[i].name;
 
-    do {
-        x = next_byte(&of_a);
-        y = next_byte(&of_b);
-    } while (x == y && x >= 0);
-    return x - y;
+    return is_classic(item) && tide_slice_eq(name, TIDE_SLICE("le")) ? TIDE_SLICE("exported_le")
+                                                                     : name;
+}
+
+/* Returns a NULL pointer if there is no memory. */
+static struct tide_slice join(struct tide_slice first, struct tide_slice second,
+                              struct tide_arena *arena)
+{
+    uint8_t *text = tide_arena_alloc(arena, first.len + 1 + second.len);
+
+    if (text == NULL)
+        return (struct tide_slice){};
+    tide_copy(text, first.ptr, first.len);
+    text[first.len] = ';';
+    tide_copy(text + first.len + 1, second.ptr, second.len);
+    return (struct tide_slice){text, first.len + 1 + second.len};
+}
+
+/* Gives a sample the labels that are written. The values of those whose names become equal are
+ * joined, as OTLP translation does. */
+static enum tide_err escape_labels(struct latest *item, enum escaping escaping,
+                                   struct tide_arena *arena)
+{
+    struct tide_symbols names = {};
+    struct tide_label *pairs;
+    bool all_stay = !is_classic(item);
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; all_stay && i < item->labels.count; i++)
+        all_stay = stays(item->labels.pairs[i].name, false, escaping);
+    if (all_stay)
+        return TIDE_OK;
+    pairs = tide_arena_new_array(arena, item->labels.count, sizeof(*pairs));
+    for (size_t i = 0; err == TIDE_OK && i < item->labels.count; i++) {
+        const struct tide_slice name = escape(label_name(item, i), false, escaping, arena);
+        const struct tide_slice value = item->labels.pairs[i].value;
+        uint32_t at;
+
+        err = pairs == NULL || name.ptr == NULL ? TIDE_ERR_NO_MEMORY
+                                                : tide_symbols_add(&names, name, &at);
+        if (err != TIDE_OK)
+            break;
+        pairs[at] = (struct tide_label){
+            name, pairs[at].name.ptr == NULL ? value : join(pairs[at].value, value, arena)};
+        if (pairs[at].value.ptr == NULL)
+            err = TIDE_ERR_NO_MEMORY;
+    }
+    item->labels = (struct tide_labels){pairs, names.count};
+    tide_symbols_deinit(&names);
+    return err;
 }
 
 /* Orders by what makes a family: the name as it is written, and the type. All series of a family
  * must stand together. */
 static int compare_families(const struct latest *x, const struct latest *y)
 {
-    const int order = compare_names(metric_of(x), metric_of(y), true, x->escaping);
+    const int order = tide_slice_cmp(x->family, y->family);
 
     return order != 0 ? order : is_classic(x) - is_classic(y);
 }
@@ -149,10 +172,8 @@ static int compare_families(const struct latest *x, const struct latest *y)
 static int compare(const void *a, const void *b)
 {
     const struct latest *x = a, *y = b;
-    int order = compare_families(x, y);
+    const int order = compare_families(x, y);
 
-    if (order == 0)
-        order = tide_slice_cmp(metric_of(x), metric_of(y));
     return order != 0 ? order : tide_labels_cmp(x->labels, y->labels);
 }
 
@@ -178,7 +199,7 @@ static enum tide_err copy_histogram(struct call *call, const struct tide_histogr
 
 /* Adds the newest sample of series i, unless the series has ended. */
 static enum tide_err add_latest(struct list *items, struct tide_series_set *set, size_t i,
-                                const struct tide_series_samples *samples)
+                                const struct tide_series_samples *samples, enum escaping escaping)
 {
     const size_t last = samples->count - 1;
     const struct tide_histogram *histogram =
@@ -199,6 +220,10 @@ static enum tide_err add_latest(struct list *items, struct tide_series_set *set,
     if (err != TIDE_OK)
         return err;
     item.labels = tide__list_labels(items, item.labels); /* The set goes before the response. */
+    item.family = escape(tide_labels_get(item.labels, TIDE_SLICE(TIDE_LABEL_METRIC)), true,
+                         escaping, items->call->memory.arena);
+    if (items->err == TIDE_OK && item.family.ptr == NULL)
+        return tide__call_over_memory(items->call);
     item.ts_ms = samples->times_ms[last];
     item.value = samples->values[last];
     return tide__list_add(items, &item) ? TIDE_OK : items->err;
@@ -210,6 +235,7 @@ static enum tide_err read_set(struct list *items, struct tide_series_set *set, i
     struct tide_batch batch = {.arena = tide_arena_new(items->call->limits.memory_bytes_max),
                                .diag = &items->call->diag,
                                .keeps = true};
+    const enum escaping escaping = escaping_of(items->call->x);
     enum tide_err err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (size_t at = 0; err == TIDE_OK && at < set->count; at += READ_SERIES) {
@@ -217,7 +243,7 @@ static enum tide_err read_set(struct list *items, struct tide_series_set *set, i
 
         err = set->ops->read(set, at, count, start_ms, end_ms, &batch);
         for (size_t i = 0; err == TIDE_OK && i < count; i++)
-            err = add_latest(items, set, at + i, &batch.series[i]);
+            err = add_latest(items, set, at + i, &batch.series[i], escaping);
     }
     tide_batch_end(&batch);
     tide_arena_free(batch.arena);
@@ -264,103 +290,54 @@ static enum tide_err gather_all(struct list *items)
     return err;
 }
 
-/* ---- Writing ---- */
+/* ---- The text format. Its samples have escaped labels. ---- */
 
-static void spell(struct tide_slice name, bool colons, enum escaping escaping, struct tide_buf *out)
+static bool is_metric_name(struct tide_label label)
 {
-    struct spelling s = spelling_of(name, colons, escaping);
+    return tide_slice_eq(label.name, TIDE_SLICE(TIDE_LABEL_METRIC));
+}
 
-    if (s.escaping == UTF8)
+/* Writes a name and a plain suffix. */
+static void put_name(struct tide_slice name, const char *suffix, bool colons, struct tide_buf *out)
+{
+    if (tide_is_identifier(name, colons)) {
         tide_buf_slice(out, name);
-    for (int c; s.escaping != UTF8 && (c = next_byte(&s)) >= 0;)
-        tide_buf_byte(out, (uint8_t)c);
-}
-
-static bool needs_quotes(struct tide_slice name, bool colons, enum escaping escaping)
-{
-    return escaping == UTF8 && !tide_is_identifier(name, colons);
-}
-
-/* Writes a name and a plain suffix for the text format. */
-static void put_name(struct tide_slice name, const char *suffix, bool colons,
-                     enum escaping escaping, struct tide_buf *out)
-{
-    if (needs_quotes(name, colons, escaping)) {
+        tide_buf_str(out, suffix);
+    } else {
         tide_buf_byte(out, '"');
         tide_buf_escaped(out, name);
         tide_buf_printf(out, "%s\"", suffix);
-    } else {
-        spell(name, colons, escaping, out);
-        tide_buf_str(out, suffix);
     }
 }
-
-/* Returns the name of label i. The buckets of a classic histogram need `le` for themselves. */
-static struct tide_slice label_name(const struct latest *item, size_t i)
-{
-    const struct tide_slice name = item->labels.pairs[i].name;
-
-    return is_classic(item) && tide_slice_eq(name, TIDE_SLICE("le")) ? TIDE_SLICE("exported_le")
-                                                                     : name;
-}
-
-static bool is_same_label(const struct latest *item, struct tide_slice a, struct tide_slice b)
-{
-    /* No scheme changes a letter at the start, so most names differ at once. */
-    if (item->escaping != VALUES && a.len > 0 && b.len > 0 && a.ptr[0] != b.ptr[0] &&
-        (tide_is_alpha(a.ptr[0]) || tide_is_alpha(b.ptr[0])))
-        return false;
-    return compare_names(a, b, false, item->escaping) == 0;
-}
-
-/* Returns whether label i is not written: it is the metric name, or joined to an earlier label. */
-static bool is_left_out(const struct latest *item, size_t i)
-{
-    for (size_t k = 0; k < i; k++)
-        if (is_same_label(item, label_name(item, k), label_name(item, i)))
-            return true;
-    return is_same_label(item, TIDE_SLICE(TIDE_LABEL_METRIC), label_name(item, i));
-}
-
-/* Writes the value of label i with put(). If others are written with the same name, their values
- * are joined, as OTLP translation does. */
-static void put_value(const struct latest *item, size_t i,
-                      void (*put)(struct tide_buf *, struct tide_slice), struct tide_buf *out)
-{
-    put(out, item->labels.pairs[i].value);
-    for (size_t k = i + 1; k < item->labels.count; k++)
-        if (is_same_label(item, label_name(item, k), label_name(item, i))) {
-            tide_buf_byte(out, ';');
-            put(out, item->labels.pairs[k].value);
-        }
-}
-
-/* ---- The text format ---- */
 
 /* Writes a series up to its closing brace. A scraper sets the label instance of series that have
  * none, unless it is there and empty. So there is always a label. */
 static void put_labels(const struct latest *item, const char *suffix, struct tide_buf *out)
 {
-    const bool quoted = needs_quotes(metric_of(item), true, item->escaping);
-    const char *before = quoted ? "," : "";
+    const bool quoted = !tide_is_identifier(item->family, true);
+    bool needs_comma = quoted, has_instance = false;
 
     if (quoted)
         tide_buf_byte(out, '{');
-    put_name(metric_of(item), suffix, true, item->escaping, out);
+    put_name(item->family, suffix, true, out);
     if (!quoted)
         tide_buf_byte(out, '{');
     for (size_t i = 0; i < item->labels.count; i++) {
-        if (is_left_out(item, i))
+        const struct tide_label label = item->labels.pairs[i];
+
+        if (is_metric_name(label))
             continue;
-        tide_buf_str(out, before);
-        put_name(label_name(item, i), "", false, item->escaping, out);
-        tide_buf_str(out, "=\"");
-        put_value(item, i, tide_buf_escaped, out);
+        if (needs_comma)
+            tide_buf_byte(out, ',');
+        put_name(label.name, "", false, out);
+        tide_buf_slice(out, TIDE_SLICE("=\""));
+        tide_buf_escaped(out, label.value);
         tide_buf_byte(out, '"');
-        before = ",";
+        needs_comma = true;
+        has_instance = has_instance || tide_slice_eq(label.name, TIDE_SLICE("instance"));
     }
-    if (tide_labels_get(item->labels, TIDE_SLICE("instance")).len == 0)
-        tide_buf_printf(out, "%sinstance=\"\"", before);
+    if (!has_instance)
+        tide_buf_str(out, needs_comma ? ",instance=\"\"" : "instance=\"\"");
 }
 
 /* Writes a line. It has the label le unless `bound` is NaN. */
@@ -385,7 +362,7 @@ static void put_lines(const struct latest *before, const struct latest *item, st
 
     if (before == NULL || compare_families(before, item) != 0) {
         tide_buf_str(out, "# TYPE ");
-        put_name(metric_of(item), "", true, item->escaping, out);
+        put_name(item->family, "", true, out);
         tide_buf_str(out, is_classic(item) ? " histogram\n" : " untyped\n");
     }
     if (!is_classic(item)) {
@@ -402,27 +379,22 @@ static void put_lines(const struct latest *before, const struct latest *item, st
 
 static void put_family(const struct latest *item, struct tide_buf *out)
 {
-    struct tide_buf metric = {0}, name = {0}, value = {0};
+    struct tide_buf metric = {0};
+    bool has_instance = false;
 
     for (size_t i = 0; i < item->labels.count; i++) {
-        if (is_left_out(item, i))
-            continue;
-        tide_buf_reset(&name);
-        tide_buf_reset(&value);
-        spell(label_name(item, i), false, item->escaping, &name);
-        put_value(item, i, tide_buf_slice, &value);
-        tide__metric_family_label(&metric, tide_buf_view(&name), tide_buf_view(&value));
+        const struct tide_label label = item->labels.pairs[i];
+
+        if (!is_metric_name(label))
+            tide__metric_family_label(&metric, label.name, label.value);
+        has_instance = has_instance || tide_slice_eq(label.name, TIDE_SLICE("instance"));
     }
-    if (tide_labels_get(item->labels, TIDE_SLICE("instance")).len == 0)
+    if (!has_instance)
         tide__metric_family_label(&metric, TIDE_SLICE("instance"), (struct tide_slice){NULL, 0});
-    tide_buf_reset(&name);
-    spell(metric_of(item), true, item->escaping, &name);
-    tide__metric_family_write(tide_buf_view(&name), &metric, item->ts_ms, item->value,
-                              item->histogram, out);
-    out->failed = out->failed || metric.failed || name.failed || value.failed;
+    tide__metric_family_write(item->family, &metric, item->ts_ms, item->value, item->histogram,
+                              out);
+    out->failed = out->failed || metric.failed;
     tide_buf_deinit(&metric);
-    tide_buf_deinit(&name);
-    tide_buf_deinit(&value);
 }
 
 /* ---- The response ---- */
@@ -446,20 +418,24 @@ static void response(struct list *items)
     struct tide_http_exchange *x = items->call->x;
     const enum escaping escaping = escaping_of(x);
     const bool families = takes_families(x);
-    struct latest *all = items->items;
+    const struct latest *all = items->items;
+    struct tide_arena *arena = tide_arena_new(0); /* For one sample at a time. */
     struct tide_buf out = {0};
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    for (size_t i = 0; i < items->count; i++)
-        all[i].escaping = escaping;
     tide__list_sort(items, compare, true);
-    all = items->items;
     tide_http_begin(x, 200, content_type(families, escaping));
     for (size_t i = 0; err == TIDE_OK && i < items->count; i++) {
+        struct latest item = all[i];
+
+        tide_arena_reuse(arena);
+        err = escape_labels(&item, escaping, arena);
+        if (err != TIDE_OK)
+            break;
         if (families)
-            put_family(&all[i], &out);
+            put_family(&item, &out);
         else
-            put_lines(i == 0 ? NULL : &all[i - 1], &all[i], &out);
+            put_lines(i == 0 ? NULL : &all[i - 1], &item, &out);
         err = tide_buf_ok(&out);
         if (err == TIDE_OK && (out.len >= FLUSH_BYTES || i + 1 == items->count)) {
             err = tide_http_write(x, tide_buf_view(&out));
@@ -467,6 +443,7 @@ static void response(struct list *items)
         }
     }
     tide_buf_deinit(&out);
+    tide_arena_free(arena);
     tide__response_count(err == TIDE_OK);
     tide_http_end(x, err == TIDE_OK);
 }
