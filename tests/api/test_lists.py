@@ -1,4 +1,5 @@
 """Lists and volumes are exact, and a response that is cut short says so (docs/design/lists.md)."""
+import collections
 import random
 import time
 import unittest
@@ -150,6 +151,32 @@ class Exact(unittest.TestCase):
 class Notices(unittest.TestCase):
     def warnings(self, path, tenant, **params):
         return get(path, tenant, **params).json().get("warnings", [])
+
+    def test_the_rankings_of_cardinality_are_the_first_of_all_counts(self):
+        def first(counts, limit):
+            return [{"name": k, "value": v} for k, v in sorted(counts.items(), key=lambda x: (-x[1], x[0]))[:limit]]
+
+        draw = random.Random(1)
+        series = [
+            {
+                "__name__": "m%02d" % draw.triangular(0, 60),
+                "id": "%04d" % n,
+                "k%02d" % (n % 17): "%03d" % draw.randrange(n + 1),
+            }
+            for n in range(900)
+        ]
+        self.assertEqual(tide.write(b"".join(v1_series(s, [(T0 * 1000, 1)]) for s in series), tenant="r").status, 204)
+        pairs = collections.Counter(pair for labels in series for pair in labels.items())
+        expected = {
+            "seriesCountByMetricName": collections.Counter(labels["__name__"] for labels in series),
+            "labelValueCountByLabelName": collections.Counter(name for name, _ in pairs),
+            "memoryInBytesByLabelName": collections.Counter(name for name, value in pairs for _ in value),
+            "seriesCountByLabelValuePair": {"%s=%s" % pair: count for pair, count in pairs.items()},
+        }
+        for limit in 1, 7, 5000:
+            found = get("/api/v1/status/tsdb", "r", limit=limit).json()["data"]
+            self.assertEqual(found.pop("headStats")["numLabelPairs"], len(pairs))
+            self.assertEqual(found, {key: first(counts, limit) for key, counts in expected.items()})
 
     def test_lists_of_prometheus(self):
         body = b"".join(v1_series({"__name__": name}, [(T0 * 1000, 1)]) + v1_metadata(name, 1, "h") for name in "ab")

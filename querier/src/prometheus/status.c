@@ -1,6 +1,10 @@
 /* The status endpoints: TSDB statistics, build information, and the version. */
 #include "querier_private.h"
 
+#include "tide/base/binary.h"
+#include "tide/base/mem.h"
+#include "tide/labels/symbols.h"
+
 /* ---- status/tsdb ---- */
 
 /* Series are counted for this long by default. With churn, counting all that ever existed would
@@ -44,23 +48,103 @@ enum tide_err tide__cardinality_select(struct call *call, struct tide_select *ou
     return err;
 }
 
+/* A sum for each text. */
+struct sums {
+    struct tide_symbols texts;
+    uint64_t *of; /* By the number of the text. */
+    size_t capacity;
+    struct tide_query_memory memory;
+};
+
+static enum tide_err sums_add(struct sums *sums, struct tide_slice text, uint64_t amount)
+{
+    const size_t count = sums->texts.count;
+    uint32_t number;
+    enum tide_err err =
+        tide_mem_grow((void **)&sums->of, &sums->capacity, count + 1, sizeof(*sums->of));
+
+    if (err == TIDE_OK)
+        err = tide_symbols_add(&sums->texts, text, &number);
+    if (err != TIDE_OK)
+        return err;
+    sums->of[number] = amount + (number < count ? sums->of[number] : 0);
+    return tide_query_memory_hold(&sums->memory, tide_symbols_bytes(&sums->texts) +
+                                                     sums->capacity * sizeof(*sums->of));
+}
+
+static void sums_deinit(struct sums *sums)
+{
+    tide_symbols_deinit(&sums->texts);
+    tide_mem_free(sums->of);
+    tide_query_memory_deinit(&sums->memory);
+}
+
+/* All rankings follow from the series of each pair, which several shards may have. */
+struct tsdb {
+    struct tide_source_stats stats;
+    struct sums series;        /* By the name with its length, and the value. */
+    struct sums values, bytes; /* By the name. */
+    struct tide_buf key;
+    enum tide_err err;
+};
+
 static bool take_pair(void *context, const union tide_source_response *response)
 {
     const struct tide_label *pair = &response->pair.pair;
-    const struct tide_pair_count copy = {
-        {tide__list_text(context, pair->name), tide__list_text(context, pair->value)},
-        response->pair.series};
+    struct tsdb *tsdb = context;
 
-    return tide__list_add(context, &copy);
+    tide_buf_reset(&tsdb->key);
+    tide_buf_bytes(&tsdb->key, pair->name);
+    tide_buf_slice(&tsdb->key, pair->value);
+    if (tsdb->err == TIDE_OK)
+        tsdb->err = tide_buf_ok(&tsdb->key);
+    if (tsdb->err == TIDE_OK)
+        tsdb->err = sums_add(&tsdb->series, tide_buf_view(&tsdb->key), response->pair.series);
+    return tsdb->err == TIDE_OK;
 }
 
-/* Adds the name of a metric, which is the value of its label __name__, without a value. */
-static bool take_metric(void *context, const union tide_source_response *response)
+static struct tide_pair_count pair_at(const struct tsdb *tsdb, size_t i)
 {
-    const struct tide_pair_count metric = {{.name = response->pair.pair.value},
-                                           response->pair.series};
+    struct tide_reader reader = tide_reader(tide_symbols_text(&tsdb->series.texts, i));
+    const struct tide_slice name = tide_get_bytes(&reader);
 
-    return take_pair(context, &(union tide_source_response){.pair = metric});
+    return (struct tide_pair_count){{name, reader.rest}, tsdb->series.of[i]};
+}
+
+/* The pairs of one name mostly stand together. */
+static enum tide_err count_values(struct tsdb *tsdb)
+{
+    const size_t count = tsdb->series.texts.count;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t first = 0, end = 0; err == TIDE_OK && first < count; first = end) {
+        const struct tide_slice name = pair_at(tsdb, first).pair.name;
+        struct tide_label pair;
+        uint64_t bytes = 0;
+
+        for (; end < count && tide_slice_eq((pair = pair_at(tsdb, end).pair).name, name); end++)
+            bytes += pair.value.len;
+        err = sums_add(&tsdb->values, name, end - first);
+        if (err == TIDE_OK)
+            err = sums_add(&tsdb->bytes, name, bytes);
+    }
+    return err;
+}
+
+static enum tide_err gather_tsdb(struct call *call, struct tsdb *tsdb)
+{
+    const struct tide_source *source = call->querier->options.source;
+    struct tide_source_request request = {.kind = TIDE_REQUEST_PAIRS};
+    enum tide_err err = tide__cardinality_select(call, &request.select);
+
+    if (err == TIDE_OK)
+        err = fetch_stats(call, &request.select, &tsdb->stats);
+    if (err == TIDE_OK)
+        err = source->request(source->context, &request, &call->limits,
+                              (struct tide_response_sink){tsdb, take_pair}, &call->diag);
+    if (err != TIDE_OK)
+        return err;
+    return tide__call_charged(call, tsdb->err == TIDE_OK ? count_values(tsdb) : tsdb->err);
 }
 
 static int compare_pairs(const void *a, const void *b)
@@ -79,42 +163,65 @@ static int compare_counts(const void *a, const void *b)
     return x->series > y->series ? -1 : x->series < y->series ? 1 : compare_pairs(a, b);
 }
 
-/* Adds up the counts of several shards for the same pair, and sorts by count. */
-static void merge(struct list *list)
-{
-    struct tide_pair_count *items;
-    size_t kept = 0;
-
-    tide__list_sort(list, compare_pairs, false);
-    items = list->items;
-    for (size_t i = 1; i < list->count; i++) {
-        if (compare_pairs(&items[kept], &items[i]) != 0)
-            items[++kept] = items[i];
-        else
-            items[kept].series += items[i].series;
-    }
-    list->count = list->count == 0 ? 0 : kept + 1;
-    tide__list_sort(list, compare_counts, false);
-}
-
-/* The rankings of a response. */
-struct top {
+/* The largest counts among those that were offered. */
+struct ranking {
+    struct list list; /* struct tide_pair_count */
     uint64_t limit;
-    bool is_cut; /* One of them has more items than that. */
+    bool is_cut; /* More than the limit were offered, and the last item within it is a bound. */
 };
 
-/* Writes each pair as name=value, or only the name if there is no value. */
-static void write_counted(struct response *response, const char *key, struct list *list,
-                          struct top *top)
+static void ranking_cut(struct ranking *ranking)
 {
-    struct tide_json *json = &response->json;
-    const struct tide_pair_count *items;
+    tide__list_sort(&ranking->list, compare_counts, false);
+    if (ranking->list.count <= ranking->limit)
+        return;
+    ranking->list.count = ranking->limit;
+    ranking->is_cut = true;
+}
 
-    merge(list);
-    items = list->items;
+static void ranking_offer(struct ranking *ranking, struct tide_pair_count item)
+{
+    const struct tide_pair_count *items = ranking->list.items;
+
+    if (ranking->is_cut && compare_counts(&item, &items[ranking->limit - 1]) > 0)
+        return;
+    if (tide__list_add(&ranking->list, &item) && ranking->list.count / 2 > ranking->limit)
+        ranking_cut(ranking);
+}
+
+enum { METRICS, VALUES, BYTES, PAIRS, RANKINGS };
+
+static enum tide_err rank(const struct tsdb *tsdb, struct ranking rankings[RANKINGS])
+{
+    for (size_t i = 0; i < tsdb->series.texts.count; i++) {
+        const struct tide_pair_count item = pair_at(tsdb, i);
+
+        ranking_offer(&rankings[PAIRS], item);
+        if (tide_slice_eq(item.pair.name, TIDE_SLICE(TIDE_LABEL_METRIC)))
+            ranking_offer(&rankings[METRICS],
+                          (struct tide_pair_count){{.name = item.pair.value}, item.series});
+    }
+    for (size_t i = 0; i < tsdb->values.texts.count; i++) {
+        const struct tide_label name = {.name = tide_symbols_text(&tsdb->values.texts, i)};
+
+        ranking_offer(&rankings[VALUES], (struct tide_pair_count){name, tsdb->values.of[i]});
+        ranking_offer(&rankings[BYTES], (struct tide_pair_count){name, tsdb->bytes.of[i]});
+    }
+    for (size_t i = 0; i < RANKINGS; i++) {
+        if (rankings[i].list.err != TIDE_OK)
+            return rankings[i].list.err;
+        ranking_cut(&rankings[i]);
+    }
+    return TIDE_OK;
+}
+
+/* Writes each pair as name=value, or only the name if there is no value. */
+static void write_ranking(struct tide_json *json, const char *key, const struct list *list)
+{
+    const struct tide_pair_count *items = list->items;
+
     tide_json_field_array(json, key);
-    top->is_cut = top->is_cut || list->count > top->limit;
-    for (size_t i = 0; i < list->count && i < top->limit; i++) {
+    for (size_t i = 0; i < list->count; i++) {
         struct tide_buf name = {0};
 
         tide_buf_slice(&name, items[i].pair.name);
@@ -130,55 +237,6 @@ static void write_counted(struct response *response, const char *key, struct lis
     tide_json_array_end(json);
 }
 
-/* Writes how many series each metric has, or each label pair. */
-static enum tide_err write_pairs(struct response *response, const struct tide_select *select,
-                                 const char *key, bool metrics, struct top *top)
-{
-    struct call *call = response->call;
-    struct list list = {.call = call, .item_bytes = sizeof(struct tide_pair_count)};
-    struct tide_source_request source_request = {.kind = TIDE_REQUEST_PAIRS, .select = *select};
-    enum tide_err err;
-
-    if (metrics)
-        source_request.name = TIDE_SLICE(TIDE_LABEL_METRIC);
-    err = tide__list_fetch(&list, &source_request, metrics ? take_metric : take_pair);
-    if (err == TIDE_OK)
-        write_counted(response, key, &list, top);
-    tide__list_deinit(&list);
-    return err;
-}
-
-/* Counts the distinct values of each label name, and their bytes. Several shards have the same
- * values, so the values are gathered, not their numbers added. */
-static enum tide_err count_values(struct call *call, const struct tide_select *select,
-                                  struct list *counts, struct list *bytes)
-{
-    struct tide_source_request source_request = {.kind = TIDE_REQUEST_LABELS, .select = *select};
-    struct list names = {.call = call, .item_bytes = sizeof(struct tide_slice)};
-    enum tide_err err = tide__list_fetch(&names, &source_request, tide__take_text);
-    const struct tide_slice *name = tide__list_sort_texts(&names);
-
-    for (size_t i = 0; err == TIDE_OK && i < names.count; i++) {
-        struct list values = {.call = call, .item_bytes = sizeof(struct tide_slice)};
-        const struct tide_slice *value;
-        struct tide_pair_count sum = {.pair.name = name[i]};
-
-        source_request.name = name[i];
-        err = tide__list_fetch(&values, &source_request, tide__take_text);
-        value = tide__list_sort_texts(&values);
-        for (size_t v = 0; v < values.count; v++)
-            sum.series += value[v].len;
-        if (err == TIDE_OK && !tide__list_add(bytes, &sum))
-            err = bytes->err;
-        sum.series = values.count;
-        if (err == TIDE_OK && !tide__list_add(counts, &sum))
-            err = counts->err;
-        tide__list_deinit(&values);
-    }
-    tide__list_deinit(&names);
-    return err;
-}
-
 static void write_head_stats(struct tide_json *json, const struct tide_source_stats *stats,
                              uint64_t label_pairs)
 {
@@ -192,59 +250,47 @@ static void write_head_stats(struct tide_json *json, const struct tide_source_st
     tide_json_object_end(json);
 }
 
-/* The results that are gathered before the response begins. */
-struct tsdb {
-    struct tide_select select;
-    struct tide_source_stats stats;
-    struct list values, bytes; /* Items are struct tide_pair_count, one a label name. */
-};
-
-static enum tide_err gather_tsdb(struct call *call, struct tsdb *tsdb)
+static void write_tsdb(struct call *call, const struct tsdb *tsdb,
+                       const struct ranking rankings[RANKINGS])
 {
-    enum tide_err err = tide__cardinality_select(call, &tsdb->select);
-
-    if (err == TIDE_OK)
-        err = fetch_stats(call, &tsdb->select, &tsdb->stats);
-    return err == TIDE_OK ? count_values(call, &tsdb->select, &tsdb->values, &tsdb->bytes) : err;
-}
-
-static enum tide_err write_tsdb(struct call *call, struct tsdb *tsdb, uint64_t limit)
-{
-    const struct tide_pair_count *values = tsdb->values.items;
-    struct top top = {.limit = limit};
-    uint64_t label_pairs = 0;
+    static const char *const keys[RANKINGS] = {
+        "seriesCountByMetricName", "labelValueCountByLabelName", "memoryInBytesByLabelName",
+        "seriesCountByLabelValuePair"};
     struct response response;
-    enum tide_err err;
+    bool is_cut = false;
 
-    for (size_t i = 0; i < tsdb->values.count; i++)
-        label_pairs += values[i].series;
     tide__response_begin(&response, call);
     tide_json_object_begin(&response.json);
-    write_head_stats(&response.json, &tsdb->stats, label_pairs);
-    err = write_pairs(&response, &tsdb->select, "seriesCountByMetricName", true, &top);
-    write_counted(&response, "labelValueCountByLabelName", &tsdb->values, &top);
-    write_counted(&response, "memoryInBytesByLabelName", &tsdb->bytes, &top);
-    if (err == TIDE_OK)
-        err = write_pairs(&response, &tsdb->select, "seriesCountByLabelValuePair", false, &top);
+    write_head_stats(&response.json, &tsdb->stats, tsdb->series.texts.count);
+    for (size_t i = 0; i < RANKINGS; i++) {
+        write_ranking(&response.json, keys[i], &rankings[i].list);
+        is_cut = is_cut || rankings[i].is_cut;
+    }
     tide_json_object_end(&response.json);
-    if (err == TIDE_OK)
-        tide__response_end(&response, &TIDE__TRUNCATED, top.is_cut, NULL, 0);
-    else
-        tide_buf_deinit(&response.buf);
-    return err;
+    tide__response_end(&response, &TIDE__TRUNCATED, is_cut, NULL, 0);
 }
 
 /* Responds, unless it returns an error. */
 static enum tide_err respond_tsdb(struct call *call, uint64_t limit)
 {
-    const struct list none = {.call = call, .item_bytes = sizeof(struct tide_pair_count)};
-    struct tsdb tsdb = {.values = none, .bytes = none};
+    const struct sums none = {.memory.limits = &call->limits};
+    struct tsdb tsdb = {.series = none, .values = none, .bytes = none};
+    struct ranking rankings[RANKINGS];
     enum tide_err err = gather_tsdb(call, &tsdb);
 
+    for (size_t i = 0; i < RANKINGS; i++)
+        rankings[i] = (struct ranking){
+            .list = {.call = call, .item_bytes = sizeof(struct tide_pair_count)}, .limit = limit};
     if (err == TIDE_OK)
-        err = write_tsdb(call, &tsdb, limit);
-    tide__list_deinit(&tsdb.values);
-    tide__list_deinit(&tsdb.bytes);
+        err = rank(&tsdb, rankings);
+    if (err == TIDE_OK)
+        write_tsdb(call, &tsdb, rankings);
+    for (size_t i = 0; i < RANKINGS; i++)
+        tide__list_deinit(&rankings[i].list);
+    sums_deinit(&tsdb.series);
+    sums_deinit(&tsdb.values);
+    sums_deinit(&tsdb.bytes);
+    tide_buf_deinit(&tsdb.key);
     return err;
 }
 
