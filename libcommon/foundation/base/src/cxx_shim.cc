@@ -47,12 +47,15 @@ tide__re2_result tide__re2_new(const char *pattern, size_t len, void **out, char
 {
     try {
         const MayFail here;
+        const auto bytes = static_cast<int64_t>(len);
         RE2::Options options;
 
         options.set_log_errors(false);
         options.set_dot_nl(true);
-        options.set_max_mem(std::max<int64_t>(TIDE__RE2_BYTES_MIN,
-                                              static_cast<int64_t>(len) * TIDE__RE2_BYTES_EACH));
+        options.set_max_mem(
+            std::max(bytes * TIDE__RE2_BYTES_EACH,
+                     std::clamp<int64_t>(bytes * TIDE__RE2_BYTES_AUTOMATON, TIDE__RE2_BYTES_MIN,
+                                         TIDE__RE2_BYTES_LARGE)));
         auto re2 = std::make_unique<RE2>(re2::StringPiece(pattern, len), options);
         if (re2->error_code() == RE2::ErrorPatternTooLarge &&
             options.max_mem() < TIDE__RE2_BYTES_LARGE) {

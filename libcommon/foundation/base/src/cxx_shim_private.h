@@ -14,13 +14,15 @@ void tide__cxx_nofail(void);
 
 /* ---- RE2: a dot matches newlines, matches are anchored at both ends, nothing is logged ---- */
 
-/* Memory limit of RE2 for one pattern, which also makes it refuse hostile patterns: EACH bytes per
- * byte of the pattern, but at least MIN. */
+/* Memory limit of RE2 for one pattern. RE2 fills what is left with the states of its automaton, and
+ * falls back to a much slower search if they do not fit. So a pattern gets AUTOMATON bytes for each
+ * of its own, from MIN up to LARGE, which is RE2's default. One that needs more to be compiled,
+ * such as a repeated Unicode class, gets LARGE, too. Beyond that it gets EACH bytes for each of its
+ * own, which makes RE2 refuse hostile patterns. */
 #define TIDE__RE2_BYTES_MIN (1 << 20)
-#define TIDE__RE2_BYTES_EACH 64
-/* The limit for a pattern that needs more, such as a repeated Unicode class. It is RE2's default.
- * Others do not get it, because RE2 fills what is left with the cache of its automaton. */
+#define TIDE__RE2_BYTES_AUTOMATON 2048
 #define TIDE__RE2_BYTES_LARGE (8 << 20)
+#define TIDE__RE2_BYTES_EACH 64
 /* RE2 reports at most this many bytes of each bound. */
 #define TIDE__RE2_RANGE_BYTES_MAX 32
 #define TIDE__RE2_ERROR_BYTES 256
