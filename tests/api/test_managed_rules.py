@@ -50,6 +50,23 @@ class ManagedRules(Client):
         self.tide = Tidemark(config="storage: {memory_limit: 8GiB}").start()  # The limits of a tenant follow from this.
         self.addCleanup(self.tide.close)
 
+    def test_a_list_without_alerts_has_the_state_and_the_health_of_each_rule(self):
+        two = 'label_replace(vector(1), "n", "1", "", "") or label_replace(vector(2), "n", "2", "", "")'
+        self.evaluate(
+            [
+                {"alert": "Firing", "expr": two},
+                {"alert": "Pending", "expr": two, "for": "1h"},
+                {"alert": "Quiet", "expr": "vector(0) > 1"},
+                {"alert": "Failing", "expr": two, "labels": {"n": "equal"}},
+            ]
+        )
+        expected = [("firing", "ok"), ("pending", "ok"), ("inactive", "ok"), ("inactive", "err")]
+        for params in {}, {"exclude_alerts": "true"}:
+            rules = list(self.rules(type="alert", **params).values())
+            self.assertEqual([(rule["state"], rule["health"]) for rule in rules], expected)
+            self.assertEqual([len(rule["alerts"]) for rule in rules], [0] * 4 if params else [2, 2, 0, 0])
+        self.assertEqual(len(self.rules(rule_name="Pending")["Pending"]["alerts"]), 2)
+
     def test_keys_of_other_programs_are_applied_or_named(self):
         group = {"name": "g", "interval": "1s", "rules": [{"record": "one", "expr": "vector(1)"}]}
         self.refused(json.dumps(dict(group, params={"extra_label": ["a=b"]})), b"params is not supported")

@@ -72,4 +72,9 @@ void tide__handle_runbook(void *context, struct tide_http_exchange *x);
 void tide__backfill_list(void *context, struct tide_http_exchange *x);
 void tide__backfill_step(void *context, struct tide_http_exchange *x);
 
+/* Appends an encoded ruler.Group in which each rule has one alert, with only the worst state of its
+ * own. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__state_summarize(struct tide_slice state,
+                                                      struct tide_buf *out);
+
 #endif

@@ -129,6 +129,57 @@ static void restrict_state(const struct tide_policy *policy, Ruler__Group *state
     }
 }
 
+/* ---- Filters, which need no state ---- */
+
+static bool is_among(struct tide_slice text, const struct tide_slice *list, size_t count)
+{
+    return count == 0 || tide_slices_contain(list, count, text);
+}
+
+/* Returns whether one of the selectors matches the labels of a rule. Labels that are templates have
+ * no value yet. */
+static bool selects(const struct tide__rules_filter *filter, const struct tide__rule *rule,
+                    struct tide_arena *arena)
+{
+    struct tide_label *pairs = tide_arena_new_array(arena, rule->label_count + 1, sizeof(*pairs));
+    size_t count = 0;
+
+    if (filter->selector_count == 0)
+        return true;
+    for (size_t i = 0; i < rule->label_count && pairs != NULL; i++)
+        if (tide_slice_find(rule->labels[i].text, TIDE_SLICE("{{")) == SIZE_MAX)
+            pairs[count++] = (struct tide_label){rule->labels[i].name, rule->labels[i].text};
+    for (size_t i = 0; i < filter->selector_count && pairs != NULL; i++) {
+        const struct tide_selector *selector = &filter->selectors[i].root->u.selector;
+
+        if (tide_matchers_match(selector->matchers, selector->matcher_count,
+                                (struct tide_labels){pairs, count}))
+            return true;
+    }
+    return false;
+}
+
+static bool passes_rule(const struct tide__rules_filter *filter, const struct tide__rule *rule,
+                        struct tide_arena *arena)
+{
+    return (rule->alerts ? filter->alerting : filter->recording) &&
+           is_among(rule->name, filter->names, filter->name_count) && selects(filter, rule, arena);
+}
+
+static bool may_show_group(const struct tide__rules_filter *filter, const struct tide__group *group,
+                           struct tide_arena *arena)
+{
+    if (!is_among(group->name, filter->groups, filter->group_count) ||
+        !is_among(group->file, filter->files, filter->file_count))
+        return false;
+    for (size_t i = 0; i < group->rule_count; i++)
+        if (passes_rule(filter, &group->rules[i], arena))
+            return true;
+    /* Without a filter for rules, empty groups are shown as well. */
+    return group->rule_count == 0 && filter->alerting && filter->recording &&
+           filter->name_count == 0 && filter->selector_count == 0;
+}
+
 /* ---- States ---- */
 
 struct state_entry {
@@ -141,7 +192,8 @@ struct states {
     struct tide_arena *arena;
     struct tide_map entries; /* One for each group of the tenant, in the order of the set. */
     struct tide_policy policy;
-    bool is_missing; /* There is no ruler. */
+    const struct tide__rules_filter *filter; /* NULL: all alerts are listed. */
+    bool is_missing;                         /* There is no ruler. */
     enum tide_err err;
 };
 
@@ -169,18 +221,36 @@ static bool align_rules(Ruler__Group *state, const struct tide__group *group,
     return true;
 }
 
+/* Returns NULL, and sets the error of the states, if it fails. */
+static Ruler__Group *read_state(struct states *states, struct tide_slice bytes)
+{
+    struct tide_buf summary = {0};
+    Ruler__Group *state = NULL;
+    enum tide_err err = TIDE_OK;
+
+    /* A policy decides by the labels of each alert. */
+    if (states->filter != NULL && states->filter->exclude_alerts && !states->policy.restricts) {
+        err = tide__state_summarize(bytes, &summary);
+        bytes = tide_buf_view(&summary);
+    }
+    if (err == TIDE_OK)
+        state = tide_proto_read(&ruler__group__descriptor, bytes, states->arena, &err);
+    if (state == NULL)
+        states->err = err;
+    tide_buf_deinit(&summary);
+    return state;
+}
+
 static void take_state(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct states *states = context;
-    Ruler__Group *state = NULL;
     struct state_entry *entry = tide_map_get(&states->entries, kv_entry->key);
-    struct tide_slice value;
+    Ruler__Group *state;
 
-    if (entry == NULL)
+    if (entry == NULL ||
+        (states->filter != NULL && !may_show_group(states->filter, entry->group, states->arena)))
         return;
-    value = tide_arena_copy(states->arena, kv_entry->value);
-    if (value.ptr != NULL)
-        state = tide_proto_read(&ruler__group__descriptor, value, states->arena, &states->err);
+    state = read_state(states, kv_entry->value);
     if (state != NULL && states->policy.restricts)
         restrict_state(&states->policy, state);
     if (state != NULL && align_rules(state, entry->group, states->arena))
@@ -192,14 +262,16 @@ static void take_state(void *context, const struct tide_kv_entry *kv_entry)
 /* Gets the states of a tenant's groups. Those of other tenants may need much memory. The set stays
  * as it is until states_close(), which the caller also calls after an error. */
 static enum tide_err states_open(struct tide_ruler *ruler, struct tide_slice tenant,
-                                 struct states *out, struct tide_diag *diag)
+                                 const struct tide__rules_filter *filter, struct states *out,
+                                 struct tide_diag *diag)
 {
     const struct tide_kv *kv = ruler->options.kv;
     const struct tide_slice name = tide_policy_tenant_name(tenant);
     enum tide_err err;
 
-    *out =
-        (struct states){.arena = tide_arena_new(0), .is_missing = atomic_load(&ruler->is_missing)};
+    *out = (struct states){.arena = tide_arena_new(0),
+                           .filter = filter,
+                           .is_missing = atomic_load(&ruler->is_missing)};
     err = out->arena == NULL ? TIDE_ERR_NO_MEMORY : tide_policy_init(&out->policy, tenant, diag);
     tide__ruler_read_begin(ruler);
     for (size_t i = 0; i < ruler->set.group_count; i++) {
@@ -266,35 +338,7 @@ static void write_rule(struct tide_json *json, const struct tide__group *group,
     tide_json_object_end(json);
 }
 
-/* ---- Filters ---- */
-
-static bool is_among(struct tide_slice text, const struct tide_slice *list, size_t count)
-{
-    return count == 0 || tide_slices_contain(list, count, text);
-}
-
-/* Returns whether one of the selectors matches the labels of a rule. Labels that are templates have
- * no value yet. */
-static bool selects(const struct tide__rules_filter *filter, const struct tide__rule *rule,
-                    struct tide_arena *arena)
-{
-    struct tide_label *pairs = tide_arena_new_array(arena, rule->label_count + 1, sizeof(*pairs));
-    size_t count = 0;
-
-    if (filter->selector_count == 0)
-        return true;
-    for (size_t i = 0; i < rule->label_count && pairs != NULL; i++)
-        if (tide_slice_find(rule->labels[i].text, TIDE_SLICE("{{")) == SIZE_MAX)
-            pairs[count++] = (struct tide_label){rule->labels[i].name, rule->labels[i].text};
-    for (size_t i = 0; i < filter->selector_count && pairs != NULL; i++) {
-        const struct tide_selector *selector = &filter->selectors[i].root->u.selector;
-
-        if (tide_matchers_match(selector->matchers, selector->matcher_count,
-                                (struct tide_labels){pairs, count}))
-            return true;
-    }
-    return false;
-}
+/* ---- What a user is shown ---- */
 
 /* Returns whether the user may see a rule of a group: for its labels, or for one of its alerts. */
 static bool is_allowed(const struct states *states, const struct state_entry *entry, size_t index)
@@ -308,27 +352,19 @@ static bool is_allowed(const struct states *states, const struct state_entry *en
 static bool shows_rule(const struct tide__rules_filter *filter, const struct states *states,
                        const struct state_entry *entry, size_t index)
 {
-    const struct tide__rule *rule = &entry->group->rules[index];
-
-    return (rule->alerts ? filter->alerting : filter->recording) &&
-           is_among(rule->name, filter->names, filter->name_count) &&
-           selects(filter, rule, states->arena) && is_allowed(states, entry, index);
+    return passes_rule(filter, &entry->group->rules[index], states->arena) &&
+           is_allowed(states, entry, index);
 }
 
 static bool shows_group(const struct tide__rules_filter *filter, const struct states *states,
                         const struct state_entry *entry)
 {
-    const struct tide__group *group = entry->group;
-
-    if (!is_among(group->name, filter->groups, filter->group_count) ||
-        !is_among(group->file, filter->files, filter->file_count))
+    if (!may_show_group(filter, entry->group, states->arena))
         return false;
-    for (size_t i = 0; i < group->rule_count; i++)
+    for (size_t i = 0; states->policy.restricts && i < entry->group->rule_count; i++)
         if (shows_rule(filter, states, entry, i))
             return true;
-    /* Without a filter for rules, empty groups are shown as well. */
-    return group->rule_count == 0 && filter->alerting && filter->recording &&
-           filter->name_count == 0 && filter->selector_count == 0 && !states->policy.restricts;
+    return !states->policy.restricts;
 }
 
 static void write_sources(struct tide_json *json, struct tide_slice sources)
@@ -440,7 +476,7 @@ enum tide_err tide__rules_write_json(struct tide_ruler *ruler,
                                      struct tide_json *json, struct tide_diag *diag)
 {
     struct states states;
-    enum tide_err err = states_open(ruler, filter->tenant, &states, diag);
+    enum tide_err err = states_open(ruler, filter->tenant, filter, &states, diag);
 
     if (err == TIDE_OK)
         err = write_groups(json, &states, filter, diag);
@@ -452,7 +488,7 @@ enum tide_err tide__alerts_write_json(struct tide_ruler *ruler, struct tide_slic
                                       struct tide_json *json, struct tide_diag *diag)
 {
     struct states states;
-    enum tide_err err = states_open(ruler, tenant, &states, diag);
+    enum tide_err err = states_open(ruler, tenant, NULL, &states, diag);
 
     if (err == TIDE_OK) {
         tide_json_object_begin(json);
