@@ -9,6 +9,7 @@
 #include "ingest_private.h"
 
 #include "tide/base/integer.h"
+#include "tide/codec/compression.h"
 #include "tide/signal/archive_ops.h"
 
 /* In place of a reference: the item is left out. No push has so many new series. */
@@ -270,50 +271,109 @@ static enum tide_err export_record(void *context, struct tide_record_export *req
 
 /* ---- Importing ---- */
 
+/* A replay keeps the labels of a whole period, and needs most of them only once. So definitions are
+ * compressed in groups of about this size. Neighbours come from one target, and differ little. */
+#define GROUP_BYTES 8192u
+/* In place of an offset: the series was gone, and has no labels. */
+#define GONE UINT32_MAX
+
 /* An item of the dictionary of a replay. */
 struct definition {
-    struct tide_slice labels; /* Packed. Only a byte for a series that was gone. */
-    struct tide_hash128 identity;
+    const struct tide_slice *group;
+    uint32_t offset; /* That of its packed labels in the group. */
+    uint32_t key;
     uint32_t found_ref; /* One more than its last known reference in the new shard; 0: none. */
     uint32_t added_ref; /* Its reference in the push that is being made, if that has its labels. */
 };
+
+/* A group stays empty if there was no memory for it. */
+static bool has_group(const struct definition *definition)
+{
+    return definition != NULL && definition->group != NULL && definition->group->len > 0;
+}
+
+struct defining {
+    struct tide_archive_dictionary *dictionary;
+    struct tide_slice tenant;
+    uint64_t identity_seed;
+    struct tide_reader reader;
+    struct tide_arena *arena; /* For one definition at a time. */
+    const uint8_t *start;     /* That of the current group. */
+    struct tide_slice *group; /* NULL while the dictionary has all of its definitions. */
+};
+
+static enum tide_err define_next(struct defining *d)
+{
+    const uint32_t number = (uint32_t)tide_get_uvarint_max(&d->reader, TIDE_PUSH_NEW - 1);
+    const uint8_t *packed = d->reader.rest.ptr;
+    struct definition *definition;
+    struct tide_labels labels;
+    enum tide_err err;
+
+    tide_arena_reuse(d->arena);
+    err = tide_labels_unpack(&d->reader, d->arena, &labels);
+    if (err == TIDE_OK &&
+        (d->reader.failed || (labels.count > 0 && !tide_push_labels_are_valid(labels))))
+        err = TIDE_ERR_CORRUPT;
+    if (err == TIDE_OK)
+        err = tide_sparse_add(&d->dictionary->items, number, sizeof(*definition),
+                              (void **)&definition);
+    if (err != TIDE_OK || has_group(definition))
+        return err;
+    if (d->group == NULL)
+        d->group = tide_arena_new_array(d->dictionary->arena, 1, sizeof(*d->group));
+    if (d->group == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    definition->group = d->group;
+    definition->offset = labels.count == 0 ? GONE : (uint32_t)(packed - d->start);
+    definition->key = tide_identity_key(tide_labels_identity(d->tenant, labels, d->identity_seed));
+    return TIDE_OK;
+}
+
+static enum tide_err define_group(struct defining *d)
+{
+    struct tide_buf compressed = {0};
+    size_t bytes = 0;
+    enum tide_err err = TIDE_OK;
+
+    d->start = d->reader.rest.ptr;
+    d->group = NULL;
+    while (d->reader.rest.len > 0 && bytes < GROUP_BYTES && (err = define_next(d)) == TIDE_OK)
+        bytes = (size_t)(d->reader.rest.ptr - d->start);
+    if (d->group == NULL)
+        return err;
+    if (tide_write_compress((struct tide_slice){d->start, bytes}, &compressed) == TIDE_OK)
+        *d->group = tide_arena_copy(d->dictionary->arena, tide_buf_view(&compressed));
+    tide_buf_deinit(&compressed);
+    if (d->group->ptr != NULL)
+        return err;
+    d->group->len = 0;
+    return TIDE_ERR_NO_MEMORY;
+}
 
 static enum tide_err define(void *context, struct tide_archive_dictionary *dictionary,
                             struct tide_slice tenant, struct tide_slice definitions)
 {
     const struct ingest *ingest = context;
-    struct tide_reader r = tide_reader(definitions);
-    struct tide_arena *arena = tide_arena_new(0);
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    struct defining d = {.dictionary = dictionary,
+                         .tenant = tenant,
+                         .identity_seed = ingest->identity_seed,
+                         .reader = tide_reader(definitions),
+                         .arena = tide_arena_new(0)};
+    enum tide_err err = d.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    while (err == TIDE_OK && r.rest.len > 0) {
-        const uint32_t number = (uint32_t)tide_get_uvarint_max(&r, TIDE_PUSH_NEW - 1);
-        struct tide_slice packed = r.rest;
-        struct tide_labels labels;
-        struct definition *definition;
-
-        tide_arena_reuse(arena);
-        err = tide_labels_unpack(&r, arena, &labels);
-        packed.len -= r.rest.len;
-        if (err == TIDE_OK &&
-            (r.failed || (labels.count > 0 && !tide_push_labels_are_valid(labels))))
-            err = TIDE_ERR_CORRUPT;
-        if (err == TIDE_OK)
-            err = tide_sparse_add(&dictionary->items, number, sizeof(*definition),
-                                  (void **)&definition);
-        if (err != TIDE_OK || definition->labels.ptr != NULL)
-            continue;
-        definition->identity = tide_labels_identity(tenant, labels, ingest->identity_seed);
-        definition->labels = tide_arena_copy(dictionary->arena, packed);
-        if (definition->labels.ptr == NULL)
-            err = TIDE_ERR_NO_MEMORY;
-    }
-    tide_arena_free(arena);
+    while (err == TIDE_OK && d.reader.rest.len > 0)
+        err = define_group(&d);
+    tide_arena_free(d.arena);
     return err;
 }
 
 struct importing {
     struct tide_record_import *request;
+    struct tide_slice tenant;
+    uint64_t identity_seed;
+    const struct tide_slice *group; /* The last one that was needed, */
+    struct tide_buf definitions;    /* and its content. */
     struct tide_push_builder builder;
     struct tide_buf added; /* Pointers to the definitions with an added_ref. */
     uint64_t item_count;   /* Those that have been looked at. */
@@ -321,13 +381,26 @@ struct importing {
     enum tide_err err;
 };
 
-/* Returns false, and sets the error, if the labels cannot be read. */
+/* The labels are valid until the next call. Returns false, and sets the error, if they cannot be
+ * read. */
 static bool unpack(struct importing *importing, const struct definition *definition,
                    struct tide_labels *out)
 {
-    struct tide_reader r = tide_reader(definition->labels);
-    const enum tide_err err = tide_labels_unpack(&r, importing->request->arena, out);
+    enum tide_err err = TIDE_OK;
 
+    if (importing->group != definition->group) {
+        tide_buf_reset(&importing->definitions);
+        err = tide_write_decompress(TIDE_ENCODING_SNAPPY, *definition->group, SIZE_MAX,
+                                    &importing->definitions, NULL);
+        importing->group = err == TIDE_OK ? definition->group : NULL;
+    }
+    if (err == TIDE_OK) {
+        struct tide_reader r =
+            tide_reader((struct tide_slice){importing->definitions.ptr + definition->offset,
+                                            importing->definitions.len - definition->offset});
+
+        err = tide_labels_unpack(&r, importing->request->arena, out);
+    }
     if (err != TIDE_OK)
         importing->err = err;
     return err == TIDE_OK;
@@ -357,7 +430,7 @@ static uint32_t find_or_add(struct importing *importing, struct definition *defi
 {
     const struct tide_record_import *request = importing->request;
     const struct tenant *tenant = request->head;
-    struct tide_push_series series = {.identity = definition->identity};
+    struct tide_push_series series = {.labels.count = 0};
     uint32_t ref = TIDE_PUSH_NEW;
 
     if (definition->found_ref != 0 && !request->distrusts_refs)
@@ -367,6 +440,8 @@ static uint32_t find_or_add(struct importing *importing, struct definition *defi
         return definition->added_ref;
     if (!unpack(importing, definition, &series.labels))
         return LEFT_OUT;
+    series.identity =
+        tide_labels_identity(importing->tenant, series.labels, importing->identity_seed);
     if (tenant != NULL)
         tide_head_find_all(tenant->head, &series, 1, &ref);
     /* The series might be removed before the push is applied, so a second try sends its labels. */
@@ -408,12 +483,11 @@ static uint32_t translate_archived(void *context, enum item_part part, uint32_t 
         return LEFT_OUT;
     definition = tide_sparse_find(&request->dictionary->items, ref - request->dictionary->ref_base,
                                   sizeof(*definition));
-    if (definition == NULL || definition->labels.ptr == NULL) {
+    if (!has_group(definition)) {
         request->undefined_items += part == ITEM_SAMPLE;
         return LEFT_OUT;
     }
-    if (definition->labels.len == 1 ||
-        !tide_keys_have(request->keys, tide_identity_key(definition->identity)) ||
+    if (definition->offset == GONE || !tide_keys_have(request->keys, definition->key) ||
         is_deleted(importing, definition, ts_ms))
         return LEFT_OUT;
     return find_or_add(importing, definition);
@@ -421,7 +495,8 @@ static uint32_t translate_archived(void *context, enum item_part part, uint32_t 
 
 static enum tide_err import_record(void *context, struct tide_record_import *request)
 {
-    struct importing importing = {.request = request};
+    const struct ingest *ingest = context;
+    struct importing importing = {.request = request, .identity_seed = ingest->identity_seed};
     struct tide_push push;
     enum tide_err err = tide_push_decode(request->record, request->arena, &push);
 
@@ -429,7 +504,9 @@ static enum tide_err import_record(void *context, struct tide_record_import *req
         return err;
     if (push.series_count > 0 || push.deltas)
         return TIDE_ERR_CORRUPT;
+    importing.tenant = push.tenant;
     copy_push(&push, &(struct translator){&importing, translate_archived}, &importing.builder);
+    tide_buf_deinit(&importing.definitions);
     for (size_t at = 0; at < importing.added.len; at += sizeof(struct definition *))
         (*(struct definition **)(void *)(importing.added.ptr + at))->added_ref = 0;
     tide_buf_deinit(&importing.added);
