@@ -1,5 +1,6 @@
 """A cluster whose history survives the loss of its disks: docs/how-to/disaster-recovery.md."""
 import contextlib
+import json
 import pathlib
 import re
 import shlex
@@ -13,15 +14,17 @@ import history
 import object_store
 import tiers
 from cluster import ONLY_LOAD_OF_TEST, Cluster
+from label_access import USERS, log_in
 from moving import collect_garbage
 from seed import SEED
 from steps import Load
-from tidemark import PROGRAM, Tidemark
+from tidemark import PROGRAM, Client, Tidemark, v1_series
 from tiers import ALL, OLD_MS, admin, counts, flush, names, write
-from waiting import TIMEOUT_S, eventually, wait_until
+from waiting import TIMEOUT_S, answered, eventually, wait_until
 
 RUNBOOK = pathlib.Path(__file__).parents[2] / "docs/how-to/disaster-recovery.md"
 QUIET = ONLY_LOAD_OF_TEST + "span_metrics: {interval: 0s}\n"
+PAIRS = "ha: {replica_label: replica, cluster_label: cluster}\n"
 
 
 def cluster_of(count, more, **options):
@@ -40,12 +43,23 @@ def runbook_block(language):
 
 def runbook_words(command, cluster, node):
     """Returns a command of the runbook for one of three nodes, with the addresses and paths of the test."""
-    replacements = {"^tidemark": PROGRAM, "stores.yaml": node.config_path, "/var/lib/tidemark": node.data_dir}
+    replacements = {
+        "^tidemark": PROGRAM,
+        "tidemark.yaml": node.config_path,
+        "web.yaml": cluster.dir + "/web.yaml",
+        "/var/lib/tidemark": node.data_dir,
+    }
     replacements["(?<=--advertise )a:9095"] = node.rpc
     replacements.update({name + ":9095": seed for name, seed in zip("abc", cluster.seeds)})
     for pattern, text in replacements.items():
         command = re.sub(pattern, text, command)
     return shlex.split(command, comments=True)
+
+
+def scrape_by_pair(node, ms):
+    for replica in "ab":
+        series = v1_series({"__name__": "up", "cluster": "eu", "replica": replica}, [(ms, 1.0)])
+        assert answered(lambda: node.write(series, tenant="pair")).status == 204
 
 
 def keep_only_blocks(node):
@@ -87,8 +101,8 @@ class Attach(unittest.TestCase):
     def test_six_ingesters_lose_every_disk(self):
         server = self.enterContext(contextlib.closing(object_store.Server("127.0.0.1", "bucket")))
         env = dict(object_store.KEYS, AWS_ENDPOINT_URL="http://127.0.0.1:%d" % server.port)
-        stores = runbook_block("yaml")
-        old = cluster_of(6, ONLY_LOAD_OF_TEST + tiers.SETTINGS + stores + "  interval: 1s\n", shards=2)
+        stores = "blocks: {store: s3://bucket/history}\ntiering: {store: s3://bucket/cold, interval: 1s}\n"
+        old = cluster_of(6, ONLY_LOAD_OF_TEST + tiers.SETTINGS + stores + PAIRS, shards=2)
         for node in old.nodes.values():
             node.env.update(env)
         with old:
@@ -100,6 +114,7 @@ class Attach(unittest.TestCase):
                 wait_until(lambda: old.cli("split", shard, "--wait", check=False)[0] == 0)
                 old.wait_settled()
             history.fill(node)
+            scrape_by_pair(node, tiers.NOW_MS)
             node.await_idle()
             self.assertTrue(node.block_stats("a").get("coldBlocks"))
             history.check(node)
@@ -109,8 +124,12 @@ class Attach(unittest.TestCase):
         # The retention of logs and traces comes from the store. Their defaults would hide the old ones.
         new = cluster_of(3, "")
         (run,) = runbook_block("sh").splitlines()
+        pathlib.Path(new.dir, "web.yaml").write_text(json.dumps({"users": USERS}))
         for node in new.nodes.values():
-            pathlib.Path(node.config_path).write_text(stores + QUIET + "shards: 7\n")
+            pathlib.Path(node.config_path).write_text(
+                stores + PAIRS + QUIET + "shards: 7\ncluster: {bootstrap: false}\n"
+            )
+            log_in(node, new.dir + "/web.yaml")
             ports = ["--rpc-listen", node.rpc, "--web.listen-address", "%s:%d" % (node.host, node.port)]
             node.command = (runbook_words(run, new, node) + ports).copy
             node.env.update(env)
@@ -119,6 +138,10 @@ class Attach(unittest.TestCase):
             history.check(node)
             self.assertEqual(counts(node, tenant="b"), ALL)
             self.assertEqual(len(new.wait_settled()["shards"]), 4)
+            self.assertEqual(Client(node.host, node.port).get("/api/v1/labels").status, 401)
+            scrape_by_pair(node, tiers.NOW_MS + 15000)
+            scrapes = node.query("count_over_time(up[1m])", tiers.NOW_MS / 1000 + 20, "pair")
+            self.assertEqual([series["value"][1] for series in scrapes], ["2"])
             write(node, OLD_MS + 5000, "b")
             admin(node, "compact?wait=true")
             wait_until(lambda: new.cli("split", "1", "--wait", check=False)[0] == 0)
@@ -126,6 +149,19 @@ class Attach(unittest.TestCase):
             new.compare_digests()
             history.check(node)
             self.assertEqual((counts(node, tenant="b"), counts(node, OLD_MS + 5000, "b")), (ALL, ALL))
+
+    def test_a_number_that_was_used_creates_no_cluster_without_bootstrap(self):
+        more = QUIET + "blocks: {store: '%s'}\n" % self.folder()
+        for args in [], history.take_over():
+            with Tidemark(config=more.replace(ONLY_LOAD_OF_TEST, ""), args=args) as alone:
+                flush(alone.wait_for("/-/ready"))
+        with contextlib.closing(cluster_of(1, more, replication=1)) as new:
+            (node,) = new.nodes.values()
+            node.args += history.take_over() + ["--set", "cluster.bootstrap=false"]
+            self.assertIn("blocks.take_over=2", node.launch().wait_for_log("only a takeover creates a cluster"))
+            time.sleep(2)
+            self.assertTrue(node.alive())
+            self.assertNotIn("attaching to the history", node.whole_log())
 
     def test_a_single_process_serves_the_store_of_a_cluster_with_splits(self):
         store = self.folder()

@@ -47,7 +47,7 @@ NOT_RUN = {
     r"tidemark store (repair|promote) ": "needs a damaged store; tests/api/test_store_repair.py has one",
     r"tidemark handover ": "ends the installation; tests/api/test_history.py runs it",
     r"blocks:\n.*\n  read_only: ": "needs another installation; tests/api/test_history.py has one",
-    r"tidemark run --config.file stores.yaml ": "needs the store of a lost cluster; tests/cluster/test_attach.py runs it",
+    r"tidemark run .* blocks.take_over=1 ": "needs the store of a lost cluster; tests/cluster/test_attach.py runs it",
     r"curl .*&token=": "has the token of an imaginary cluster",
 }
 # These commands would take minutes. The options are appended.

@@ -232,11 +232,26 @@ static enum tide_err merge_settings(const struct tide_config *config, struct tid
     return err;
 }
 
+bool attach_may_bootstrap(const struct tide_config *config)
+{
+    return config->bootstrap || (config->blocks_take_over > 0 && !config->blocks_read_only);
+}
+
 enum tide_err attach_describe(const struct tide_config *config, struct tide_store_description *out,
                               struct tide_diag *diag)
 {
     enum tide_err err = describe(config, out, diag);
 
+    /* The number is left from an earlier takeover, and members of that cluster may still call. */
+    if (!config->bootstrap && (err == TIDE_ERR_EXISTS || err == TIDE_ERR_NOT_FOUND)) {
+        static struct tide_log_limits warnings;
+
+        if (tide_log_is_due_for(&warnings, TIDE_SLICE(""), WARNING_INTERVAL_MS))
+            tide_log(TIDE_LOG_WARN, "tidemark",
+                     "cluster.bootstrap is false, so only a takeover creates a cluster", "error=%s",
+                     diag->text);
+        return TIDE_ERR_UNAVAILABLE;
+    }
     /* The seed tries again by itself, but does not log why. */
     if (must_wait(err, diag) || err != TIDE_OK)
         return err;

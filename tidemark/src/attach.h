@@ -25,6 +25,10 @@ TIDE_CHECK_RESULT enum tide_err attach_standalone(const struct tide_config *conf
                                                   const _Atomic bool *stop, uint32_t *shard_count,
                                                   struct tide_diag *diag);
 
+/* Returns whether a seed may create a cluster. With cluster.bootstrap false that needs a takeover,
+ * for which attach_describe() accepts each number once. */
+bool attach_may_bootstrap(const struct tide_config *config);
+
 /* Implements tide_control_options.describe_store. The settings are those of the store, except for
  * the ones that config gives, and those that say where the stores are.
  * Errors with diag: those of tide_store_describe(). */

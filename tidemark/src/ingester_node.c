@@ -329,7 +329,7 @@ static enum tide_err make_control(struct node *self, struct tide_diag *diag)
                                                  .placement = {.moves_max = c->moves_max,
                                                                .node_moves_max = c->node_moves_max,
                                                                .split_series = c->split_series},
-                                                 .only_joins = !c->bootstrap,
+                                                 .only_joins = !attach_may_bootstrap(c),
                                                  .dead_after_ms = c->dead_after_ms,
                                                  .report = report,
                                                  .context = self};
@@ -667,7 +667,7 @@ static enum tide_err blocks_ready(struct node *self, const struct tide_cluster_m
     struct tide_diag why = {{0}};
     enum tide_err err = tide_ingester_check_history(self->ingester, &why);
 
-    /* The gap of a reader that cannot follow its store would only grow. */
+    /* A fenced node, or a reader that cannot follow its store, would only fall further behind. */
     if (atomic_load(&self->was_complete) && err != TIDE_ERR_CONFLICT)
         return TIDE_OK;
     if (err != TIDE_OK)

@@ -913,7 +913,7 @@ static const struct config_key keys[] = {
      .help = "The number of replicas of each shard: 1, 3 or 5.",
      .max = 5},
     {"cluster.bootstrap", CONFIG_BOOL, AT(bootstrap), "true", 0,
-     .help = "Whether this ingester may create a new cluster if it is a seed. With `false` it only joins an existing one."},
+     .help = "Whether this ingester may create a new cluster if it is a seed. With `false` it only joins an existing one, unless `blocks.take_over` has a new number."},
     {"cluster.activate_on_start", CONFIG_BOOL, AT(activates_on_start), "false", 0,
      .help = "Whether a draining or drained ingester takes replicas again when it starts. The Helm "
              "chart sets this."},
