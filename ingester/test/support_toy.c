@@ -422,7 +422,15 @@ static const struct tide_head_ops head_ops = {
     .split = split,
 };
 
+/* It cannot copy single items, so it says that it has none to keep. */
+static bool has_items(void *head, const struct tide_tombstone *tombstone)
+{
+    (void)head, (void)tombstone;
+    return false;
+}
+
 static const struct tide_deletion_ops deletion_ops = {
+    .has_items = has_items,
     .truncate = truncate_before,
     .delete_step = delete_step,
     .delete_plan = delete_plan,

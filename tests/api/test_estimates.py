@@ -171,23 +171,26 @@ class Estimates(unittest.TestCase):
         self.downsample("0s")
         wait_until(lambda: self.ask("load[1h]", START + HOUR)[1], "raw samples have expired")
 
-    def test_a_deletion_warns_if_it_removes_more_than_its_range(self):
+    def test_a_deletion_that_would_cut_an_interval_is_refused_with_the_bounds_that_work(self):
         def delete(start, end, more="&dry_run=true"):
             range_ = "start=%.3f&end=%.3f" % (START + start, START + end)
             return self.tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=load&" + range_ + more)
 
-        def reaches(*range_):
-            return [
-                re.search(r"reaches (.*) \S+T(\S+)Z", t).groups() for t in delete(*range_).json().get("warnings", [])
-            ]
+        def bounds(*request):
+            reply = delete(*request)
+            found = re.findall(r"(start|end)=\S+?T(\S+?)Z", reply.body.decode())
+            self.assertEqual(reply.status, 400 if found else 200, reply)
+            return found
 
         self.start_with_half_an_hour()
-        self.assertEqual(reaches(310, 620), [("back to", "00:05:00.001"), ("up to", "00:15:00.000")])
-        self.assertEqual(reaches(300, 600), [("back to", "00:00:00.001")])
-        self.assertEqual(reaches(300.001, 600), [])
-        self.assertEqual(reaches(-DAY - CUT, DAY + CUT), [])
-        self.assertEqual(delete(310, 600, "").status, 204)
-        self.assertIn("T00:05:00.001Z", self.tide.wait_for_log("a deletion exceeds its time range"))
+        everything = delete(-DAY - CUT, DAY + CUT).json()
+        self.assertEqual(bounds(310, 620), [("start", "00:05:00.001"), ("end", "00:15:00.000")])
+        self.assertEqual(bounds(300, 600), [("start", "00:00:00.001")])
+        self.assertEqual(bounds(300.001, 600), [])
+        self.assertEqual(bounds(310, 600, ""), [("start", "00:05:00.001")])
+        self.assertEqual(delete(-DAY - CUT, DAY + CUT).json(), everything)
+        self.assertEqual(delete(300.001, 600, "").status, 204)
+        self.assertNotEqual(delete(-DAY - CUT, DAY + CUT).json(), everything)
 
     def test_rules_and_remote_read_log_the_warning(self):
         self.start_with_half_an_hour()

@@ -38,10 +38,13 @@ class History(unittest.TestCase):
         """Returns a directory that outlives the processes of the test, which may still write to it."""
         return self.enterClassContext(tempfile.TemporaryDirectory())
 
-    def start(self, text=None, **options):
+    def start_unready(self, text=None, **options):
         tide = Tidemark(config=text or config(self.store), env=self.clock.env, **options)
         self.started.append(tide)
-        return self.enterContext(tide).wait_for("/-/ready")
+        return self.enterContext(tide)
+
+    def start(self, text=None, **options):
+        return self.start_unready(text, **options).wait_for("/-/ready")
 
     def refusal(self, text=None, **options):
         """Returns the log of a process that must not start."""
@@ -58,6 +61,8 @@ class History(unittest.TestCase):
         reply = tide.request("POST", "/api/v1/admin/blocks/purge")
         self.assertIn(b"blocks.take_over=%d " % epoch, reply.body)
         wait_until(lambda: tide.metrics()["tide_ingester_fenced_shards"] > 0)
+        reply = tide.request("GET", "/-/ready")
+        self.assertEqual((reply.status, b"it is fenced" in reply.body), (503, True), reply)
 
     def reload(self, tide, text):
         pathlib.Path(tide.config_path).write_text(text)
@@ -170,7 +175,7 @@ class History(unittest.TestCase):
         history.fill(old)
         copy = self.copy_of(old)
         self.assertEqual(command(old, "handover")[0], 0)
-        self.assert_fenced(self.start(data_dir=copy), 2)
+        self.assert_fenced(self.start_unready(data_dir=copy), 2)
         self.assertEqual(old.metrics()["tide_ingester_fenced_shards"], 0)
 
     def test_the_cold_store_alone_gives_the_cold_blocks(self):
@@ -219,7 +224,7 @@ class History(unittest.TestCase):
         admin(tide, "compact?wait=true")
         tide.kill()
         before = files(self.store)
-        older = self.start(data_dir=copy)
+        older = self.start_unready(data_dir=copy)
         self.assert_fenced(older, 1)
         self.assertEqual(files(self.store), before)
         flush(self.restart(older, take_over()))
@@ -305,7 +310,7 @@ class History(unittest.TestCase):
         write(original, OLD_MS, "b")
         flush(original)
         before = names(self.store)
-        clone = self.start(config(self.store, "deletion_delay: 0s"), data_dir=copy)
+        clone = self.start_unready(config(self.store, "deletion_delay: 0s"), data_dir=copy)
         for path in "tsdb/delete_series?match[]=m", "compact?wait=true":
             self.assertIn(b"is fenced", clone.request("POST", "/api/v1/admin/" + path, headers=history.TENANT).body)
         self.assert_fenced(clone, 1)
@@ -334,7 +339,7 @@ class History(unittest.TestCase):
         self.assertEqual(original.request("DELETE", "/config/v1/rules/n/g", headers=history.TENANT).status, 202)
         original.await_idle()
         before = manifests(self.store)
-        clone = self.start(data_dir=copy)
+        clone = self.start_unready(data_dir=copy)
         wait_until(lambda: clone.metrics()["tide_ingester_fenced_shards"] == 2)
         self.assertEqual(manifests(self.store), before)
 
@@ -348,7 +353,7 @@ class History(unittest.TestCase):
         self.clock.pass_grace_period(clone)
         clone.await_idle()
         self.assertEqual(counts(clone)[0], 0)
-        self.assert_fenced(original.start().wait_for("/-/ready"), 1)
+        self.assert_fenced(original.start(), 1)
         flush(self.restart(original, take_over()))
         history.check(original)
         self.assertEqual(counts(original, tenant="b"), ALL)
@@ -382,6 +387,8 @@ class History(unittest.TestCase):
         stats = reader.get("/api/v1/status/blocks", "a").json()["data"]
         self.assertEqual((stats["unreachableShards"], stats["blocks"] > 0), (0, True))
         self.assertIn("read-only", command(reader, "purge")[1])
+        refusal = reader.write(v1_series({"__name__": "late"}, [(tiers.NOW_MS, 1.0)]))
+        self.assertEqual((refusal.status, b"not the writer" in refusal.body), (503, True), refusal)
         self.assertEqual(files(self.store), before)
         writer.start().wait_for("/-/ready")
         write(writer, OLD_MS, "b")
@@ -428,7 +435,7 @@ class History(unittest.TestCase):
         self.assertEqual(counts(tide)[0], COUNT - 11)
         status, output = command(tide, "undelete", "--deletions", "--within", "1h")
         self.assertEqual(status, 0)
-        self.assertIn("deleted before its flush does not come back", output)
+        self.assertRegex(output, "dropped [1-9]")
         self.assertEqual(counts(tide), ALL)
         delete()
         for mistake in "tenat=b", "tenant=", "tenant=a,b":  # None may be taken for all tenants.
@@ -438,7 +445,9 @@ class History(unittest.TestCase):
                 tide.request("POST", "/api/v1/admin/" + path, headers={"X-Scope-OrgID": tenant}).status, 400
             )
         self.assertEqual(command(tide, "purge", "--tenant", "")[0], 1)
-        self.assertRegex(command(tide, "purge")[1], "purged [1-9]")
+        self.assertRegex(command(tide, "purge", "--tenant", "b")[1], "purged 0 blocks")
+        self.assertRegex(command(tide, "purge", "--tenant", "a")[1], "purged [1-9]")
+        self.assertRegex(command(tide, "purge")[1], "purged 0 blocks")
         self.assertRegex(command(tide, "undelete", "--deletions", "--within", "1h")[1], "undeleted 0 blocks")
         self.pass_time_until(lambda: len(names(self.store)) == tide.block_stats("a")["blocks"])
         tide.wait_for_log("reason=erased")

@@ -73,8 +73,7 @@ def send_exemplar(node, ms, value):
 
 
 def delete_lines_twice(node, before_undelete=lambda: None):
-    """A deletion is too wide, and is undone. That cannot bring back the lines of NOW_MS, which were in the head. So the
-    intended deletion, which goes by the ids of the lines that it finds, has none to delete."""
+    """A deletion is too wide, and is undone. The intended one follows, which goes by the ids of the lines."""
 
     def delete(query, start_ms):
         path = "/loki/api/v1/delete?" + urllib.parse.urlencode({"query": query, "start": start_ms // 1000})
@@ -446,7 +445,7 @@ class Lifecycle(Case):
         node = self.replace(node)
         self.assertEqual((counts(node, NOW_MS), counts(node, NOW_MS, "b")), ((0, COUNT, COUNT), ALL))
 
-    def test_what_an_undelete_cannot_bring_back_does_not_return_with_a_takeover(self):
+    def test_a_deletion_that_is_repeated_after_an_undelete_holds_after_a_takeover(self):
         node = self.start()
         delete_lines_twice(node)
         node.await_idle()
@@ -683,26 +682,35 @@ class ColdTier(Case):
     def config(self, more):
         return QUIET + tiers.config(self.store, "after: 30d") + "blocks: {%s}\n" % more
 
-    def test_a_purge_erases_what_an_undelete_could_not_bring_back(self):
+    def test_a_purge_erases_the_segments_and_costs_no_other_tenant_its_data(self):
         node = self.start()
+        write(node, NOW_MS - 20 * tiers.DAY_MS, "b")
+        flush(node)
+        write(node, NOW_MS + 300_000, "b")  # The clock of this sender is ahead.
         delete_lines_twice(node)
+        node.await_idle()
+        before = set(segments(self.store))
         tiers.purge(node)
-        eventually(lambda: (node.await_idle(), self.assertEqual(segments(self.store), [])))
-        node.wait_for_log("what was deleted before its flush stays in the WAL archive")
+        eventually(lambda: (node.await_idle(), self.assertEqual(before & set(segments(self.store)), set())))
+        self.assertEqual(node.metrics()["tide_ingester_archive_gap_seconds"], 0)
+        node = self.replace(node)
+        self.assertEqual([counts(node, NOW_MS + ms, "b") for ms in (-20 * tiers.DAY_MS, 300_000)], [ALL, ALL])
+        self.assertEqual(counts(node, NOW_MS), (COUNT, 0, COUNT))
 
-    def test_a_purge_that_must_leave_a_compacted_cold_block_says_so(self):
-        node, warning = self.start(), "a purged cold block stays until"
+    def test_a_purge_moves_the_successor_of_a_cold_block_and_erases_that(self):
+        node = self.start()
         write(node, OLD_MS)
         flush(node)
         tiers.await_cold(node)
-        tiers.purge(node)
+        before = tiers.names(self.store)
         self.reload(node, QUIET + tiers.config(self.store, "after: 300d") + "blocks: {%s}\n" % RARELY)
         write(node, OLD_MS + 5000)
+        admin(node, "tsdb/delete_series?match[]=m{n='1'}")
         admin(node, "compact?wait=true")
-        node.await_idle()
-        self.assertNotIn(warning, node.whole_log())
         tiers.purge(node)
-        node.wait_for_log(warning)
+        eventually(lambda: (tiers.purge(node), self.assertEqual(before & tiers.names(self.store), set())))
+        node = self.replace(node)
+        self.assertEqual([counts(node, OLD_MS + ms) for ms in (0, 5000)], [(COUNT - 1, COUNT, COUNT)] * 2)
 
     def test_it_also_has_what_hot_blocks_on_the_disk_have(self):
         node = self.start()

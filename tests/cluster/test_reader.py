@@ -107,14 +107,13 @@ class Reader(unittest.TestCase):
 
     def test_a_single_process_follows_and_can_take_over(self):
         with single(settings(self.store)) as reader:
-            write(reader.wait_for("/-/ready"), OLD_MS, "own")
+            reader.wait_for("/-/ready")
             with self.queried(reader):
                 self.replicate()
                 reader.await_idle()
             self.assertEqual(splits_of(reader), 2)
             for end in reader.kill, reader.stop:
                 self.check_has_all(reader)
-                self.assertEqual(counts(reader, tenant="own"), ALL)
                 end()
                 reader.start().wait_for("/-/ready")
             reader.stop()

@@ -14,6 +14,7 @@ enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_SOME_LEFT = 3 };
 
 static const char undelete_usage[] =
     "Usage: tidemark undelete [options]\n"
+    "       tidemark undelete --deletion ID [options]\n"
     "       tidemark undelete --deletions --within DURATION [options]\n"
     "\n"
     "Brings back the blocks that the retention has removed within blocks.deletion_delay. Correct\n"
@@ -73,10 +74,7 @@ static int report_undelete(const struct counts *counts, bool of_deletions, bool 
     printf("%s %lld blocks with %lld bytes, and %s %lld tombstones\n",
            is_dry_run ? "would undelete" : "undeleted", counts->blocks, counts->bytes,
            is_dry_run ? "drop" : "dropped", counts->tombstones);
-    if (of_deletions)
-        puts("data that was deleted before its flush does not come back\n"
-             "--within does not count downtimes, so repeat the deletions from just before one");
-    else if (counts->blocks > 0)
+    if (!of_deletions && counts->blocks > 0)
         puts("repeat deletions of lines or spans by their content, which miss expired ones");
     if (counts->expired > 0)
         printf("%lld blocks stay deleted, because the retention would remove them again\n",
@@ -90,12 +88,13 @@ int undelete_cli(int argc, char **argv)
 {
     struct tide_client_options client = {
         .command = "undelete", .url = "http://localhost:9009", .body = TIDE_CLIENT_BODY_FORM};
-    const char *tenant = NULL;
+    const char *tenant = NULL, *deletion = NULL;
     bool of_deletions = false, is_dry_run = false;
     int64_t within_ms = 0;
     const struct tide_option_row rows[] = {
-        {"--deletions", TIDE_OPTION_FLAG, &of_deletions,
-         "Revert deletions by users instead. Only what was in blocks by then comes back."},
+        {"--deletion ID", TIDE_OPTION_TEXT, &deletion,
+         "Revert this deletion instead. Its response and the log have the id."},
+        {"--deletions", TIDE_OPTION_FLAG, &of_deletions, "Revert all recent deletions instead."},
         {"--within DURATION", TIDE_OPTION_DURATION, &within_ms,
          "Only what was removed this long ago or later, such as 30m."},
         {"--tenant NAME", TIDE_OPTION_TEXT, &tenant, TENANT_HELP},
@@ -115,9 +114,20 @@ int undelete_cli(int argc, char **argv)
                     of_deletions ? "deletion" : "retention", is_dry_run ? "true" : "false");
     if (within_ms > 0)
         tide_buf_printf(&path, "&within=%" PRId64 "ms", within_ms);
-    return post(&client, &path, tenant, &counts)
-               ? report_undelete(&counts, of_deletions, is_dry_run)
-               : EXIT_FAILED;
+    if (deletion != NULL) {
+        tide_buf_str(&path, "&deletion=");
+        tide_buf_percent_encoded(&path, tide_slice_str(deletion));
+    }
+    if (!post(&client, &path, tenant, &counts))
+        return EXIT_FAILED;
+    if (deletion != NULL &&
+        counts.blocks + counts.tombstones + counts.expired + counts.missing == 0) {
+        fputs("tidemark undelete: no data is left of a deletion with this id\n", stderr);
+        return EXIT_FAILED;
+    }
+    if (of_deletions)
+        puts("--within does not count downtimes, so repeat the deletions from just before one");
+    return report_undelete(&counts, of_deletions || deletion != NULL, is_dry_run);
 }
 
 int purge_cli(int argc, char **argv)
@@ -136,7 +146,7 @@ int purge_cli(int argc, char **argv)
 
     if (tide_options_read(TIDE_OPTIONS(purge_usage, rows), argc, argv, NULL, &diag) != TIDE_OK)
         return tide_options_failure("purge", diag.text);
-    tide_buf_str(&path, "/api/v1/admin/blocks/purge");
+    tide_buf_str(&path, "/api/v1/admin/blocks/purge?");
     if (!post(&client, &path, tenant, &counts))
         return EXIT_FAILED;
     printf("purged %lld blocks with %lld bytes\n", counts.blocks, counts.bytes);

@@ -216,11 +216,5 @@ tide__archive_prepare_purge(struct tide_ingester *ingester, uint32_t shard, uint
                             struct tide_slice tenant, uint64_t *tombstones, struct tide_diag *diag);
 /* The second step, for all shards if any has such tombstones. Errors: those of the log. */
 TIDE_CHECK_RESULT enum tide_err tide__archive_purge(struct tide_ingester *ingester, uint32_t shard);
-/* Does what tide__undelete() does, also without an object store, and keeps a replay from bringing
- * back more than that. It has the same errors. */
-TIDE_CHECK_RESULT enum tide_err tide__archive_undelete(struct tide_ingester *ingester,
-                                                       uint32_t shard, struct undelete request,
-                                                       struct undelete_result *out,
-                                                       struct tide_diag *diag);
 
 #endif

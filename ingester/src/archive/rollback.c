@@ -11,6 +11,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/format.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -172,6 +173,7 @@ static enum tide_err begin_replay(const struct new_writer *writer, struct shard_
 
     (void)tide__state_last_manifests(state, last);
     rollback.sequence = sequence;
+    rollback.counts_again = tide_format() >= TIDE_FORMAT_0_5;
     rollback.index = last[writer->tier].catalog_index;
     change.what_case = ARCHIVE__CHANGE__WHAT_ROLLBACK;
     change.rollback = &rollback;
@@ -179,11 +181,10 @@ static enum tide_err begin_replay(const struct new_writer *writer, struct shard_
     if (err != TIDE_OK)
         return err;
     TIDE_CODE_PROBE("archive: it is ahead of the log of a shard");
-    tide_log(
-        TIDE_LOG_WARN, "ingester",
-        "the WAL archive has writes that were made since this data directory was copied or "
-        "restored, or a failure has interrupted an upload; replaying it, but " TIDE__OUTDATED_SUMS,
-        "shard=%u", writer->shard);
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "the WAL archive has writes that were made since this data directory was copied or "
+             "restored, or a failure has interrupted an upload; replaying it",
+             "shard=%u", writer->shard);
     if (tide__state_summary(state).archive_floor > rollback.index + 1)
         tide_log(
             TIDE_LOG_ERROR, "ingester",

@@ -4,6 +4,7 @@
 
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/idle.h"
 #include "tide/base/integer.h"
 #include "tide/base/knobs.h"
@@ -378,6 +379,22 @@ enum tide_err tide__archive_prepare_purge(struct tide_ingester *ingester, uint32
     return err;
 }
 
+/* Returns a time after all items that a shard has archived. A sender's clock may be ahead. */
+static int64_t archived_until_ms(struct tide_ingester *ingester, uint32_t id)
+{
+    struct shard_state *state = tide__history_led_state(ingester, id);
+    int64_t until_ms = tide_clock_wall_ms();
+
+    for (enum tide_signal_id signal = 0; state != NULL && signal < TIDE_SIGNALS; signal++) {
+        struct backlog backlog;
+
+        tide__backlog_copy(state, signal, false, &backlog);
+        until_ms = tide_max_i64(until_ms, backlog.newest_ms);
+    }
+    tide__state_unref(state);
+    return until_ms;
+}
+
 enum tide_err tide__archive_purge(struct tide_ingester *ingester, uint32_t id)
 {
     Archive__Change change = ARCHIVE__CHANGE__INIT;
@@ -386,30 +403,15 @@ enum tide_err tide__archive_purge(struct tide_ingester *ingester, uint32_t id)
         return TIDE_OK;
     atomic_store(&ingester->archive->purged_ms, tide_clock_mono_ms());
     change.what_case = ARCHIVE__CHANGE__WHAT_PURGE;
-    change.purge = upload_tier(ingester) == TIER_COLD ? ARCHIVE__CHANGE__PURGE__LEAVES_GAP
-                                                      : ARCHIVE__CHANGE__PURGE__FLUSH_COVERS;
+    if (upload_tier(ingester) != TIER_COLD) {
+        change.purge = ARCHIVE__CHANGE__PURGE__FLUSH_COVERS;
+    } else if (tide_format() < TIDE_FORMAT_0_5) {
+        change.purge = ARCHIVE__CHANGE__PURGE__LEAVES_GAP;
+    } else {
+        change.what_case = ARCHIVE__CHANGE__WHAT_PURGED_MS;
+        change.purged_ms = archived_until_ms(ingester, id);
+    }
     return tide__archive_propose(ingester, id, &change);
-}
-
-/* Records may have items that the ended tombstones had removed from the heads. No undelete brings
- * those back, and so no later deletion by ids finds them, but a replay would. In the hot store a
- * flush makes these records needless. In the cold one, giving them up would leave a gap.
- * The entry of the undelete itself asks for that flush, so no crash can come between the two. */
-enum tide_err tide__archive_undelete(struct tide_ingester *ingester, uint32_t shard,
-                                     struct undelete request, struct undelete_result *out,
-                                     struct tide_diag *diag)
-{
-    const enum tier tier = ingester->archive == NULL ? TIERS : upload_tier(ingester);
-    enum tide_err err;
-
-    request.purges_archive = tier == TIER_HOT;
-    err = tide__undelete(ingester, shard, &request, out, diag);
-    if (err == TIDE_OK && tier == TIER_COLD && !request.is_dry_run && out->tombstones > 0)
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "what was deleted before its flush stays in the WAL archive, from which a reader, "
-                 "a takeover or a restored snapshot gets it, until a purge",
-                 "shard=%u", shard);
-    return err;
 }
 
 /* ---- Life ---- */

@@ -205,6 +205,9 @@ struct flush_job {
     struct shard_state *state; /* The state at the seal, or a later one. */
     int64_t cut_ms;            /* Samples before it go into blocks. */
     uint64_t head_bytes_min;   /* Smaller heads are left out. Only for bulk signals. */
+    /* NULL, or a deletion that follows. Only the head of its tenant is flushed, or only its items
+     * are copied if the signal can do that. */
+    const struct tide_tombstone *deletion;
     bool evicts;               /* See struct tide_flush_commit. */
     int64_t active_since_ms;   /* The same. */
     int64_t live_since_ms;     /* The same. Before format level 10 it counts as active_since_ms. */
@@ -217,6 +220,17 @@ struct flush_job {
     struct tide_buf blocks; /* store.Publish messages. Together they can be read as one. */
     uint32_t count;
 };
+
+static inline bool tide__flush_is_partial(const struct flush_job *job)
+{
+    return job->head_bytes_min > 0 || job->deletion != NULL;
+}
+
+/* Returns whether a flush leaves all items in the heads. */
+static inline bool tide__flush_only_copies(const struct flush_job *job)
+{
+    return job->deletion != NULL && !tide__is_bulk(job->signal);
+}
 
 /* Makes the blocks of a shard, and puts them into the object store. Errors: those of
  * tide_objects_put() and tide_flush_ops.flush. */

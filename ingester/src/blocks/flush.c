@@ -30,6 +30,8 @@
 /* Most shards that are flushed at a time on request. Each takes a core, and memory for its series.
  */
 #define REQUESTS_MAX 4u
+/* No item is before this cut, so a flush that only copies holds up no write. */
+#define EARLIEST_CUT_MS (INT64_MIN / 2)
 
 TIDE_COUNTER(
     failures, "tide_ingester_flush_failures_total", "",
@@ -101,7 +103,7 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal)
     publish.seal = seal;
     publish.upload = m->upload.id;
     publish.evicts = m->evicts;
-    publish.is_partial = m->head_bytes_min > 0;
+    publish.is_partial = tide__flush_is_partial(m);
     publish.active_since_ms = m->live_since_ms != 0 ? m->live_since_ms : m->active_since_ms;
     kind = publish.active_since_ms != 0 ? TIDE__ITEM_PUBLISH_ACTIVE : TIDE__ITEM_PUBLISH;
     if (m->live_since_ms != 0 && tide_format() >= TIDE_FORMAT_0_5) {
@@ -203,7 +205,8 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     if (err == TIDE_OK && tide_clock_mono_ms() > until_ms)
         err = tide_diag_err(diag, TIDE_ERR_TIMEOUT, "timed out uploading the blocks");
     if (err == TIDE_OK) {
-        tide__archive_before_publish(shard, signal);
+        if (!tide__flush_only_copies(&m))
+            tide__archive_before_publish(shard, signal);
         err = propose_publish(&m, seal);
         may_be_published = err != TIDE_ERR_CONFLICT;
     }
@@ -682,4 +685,53 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
         err = tide__history_sync(ingester, TIER_HOT, id, diag);
     tide__history_sweep_soon(ingester);
     return err;
+}
+
+/* Returns whether a deletion would take items from a head, and the shard can keep them. A deletion
+ * is the remedy for a catalog that is nearly full, so it must not need room there. */
+static bool needs_flush(struct tide_shard *shard, const struct tide_tombstone *t)
+{
+    struct tide_objects *objects = shard->ingester->options.objects;
+    struct shard_state *state = tide__shard_state(shard);
+    struct head *head = tide__state_head_use(state, t->signal, t->tenant);
+    bool needs = head != NULL && objects != NULL && tide_objects_is_configured(objects) &&
+                 tide__state_head_usage(head).items > 0 &&
+                 tide__state_summary(state).block_count < (size_t)TIDE__BLOCKS_MAX / 4 * 3;
+
+    needs = needs && head->signal->deletions->has_items(head->data, t);
+    tide__state_head_unref(head);
+    tide__state_unref(state);
+    return needs;
+}
+
+enum tide_err tide__flush_before_deletion(struct tide_ingester *ingester, uint32_t id,
+                                          const struct tide_tombstone *t, struct tide_diag *diag)
+{
+    struct flush_job job = {.signal = tide__signal(ingester, t->signal), .deletion = t};
+    struct tide_diag why = {{0}};
+    enum tide_err err = use_led(ingester, id, &job.shard, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    if (needs_flush(job.shard, t)) {
+        struct flusher *flusher = ingester->blocks->flusher;
+
+        job.cut_ms = tide__flush_only_copies(&job) ? EARLIEST_CUT_MS : INT64_MAX;
+        pthread_rwlock_rdlock(&flusher->lock);
+        pthread_mutex_lock(&flusher->requests[id % REQUESTS_MAX]);
+        err = flush_shard(flusher, job, &why);
+        pthread_mutex_unlock(&flusher->requests[id % REQUESTS_MAX]);
+        pthread_rwlock_unlock(&flusher->lock);
+    }
+    tide__shard_release(job.shard);
+    /* A full disk keeps nothing for an undelete anyway, and the deletion may be its remedy. */
+    if (err == TIDE_OK || err == TIDE_ERR_DISK_FULL)
+        return TIDE_OK;
+    return tide_diag_err(diag,
+                         err == TIDE_ERR_FENCED || err == TIDE_ERR_NOT_LEADER ||
+                                 err == TIDE_ERR_FORBIDDEN
+                             ? err
+                             : TIDE_ERR_UNAVAILABLE,
+                         "shard %u: the newest data cannot be saved for an undelete: %s", id,
+                         why.text[0] != '\0' ? why.text : tide_err_text(err));
 }

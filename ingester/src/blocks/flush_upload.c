@@ -52,7 +52,8 @@ static enum tide_err upload(const struct tide_flush *flush, const struct tide_bl
     enum tide_err err;
 
     TIDE_ASSERT(entry.samples > 0 && entry.min_ms <= entry.max_ms);
-    TIDE_ASSERT(entry.max_ms < m->cut_ms); /* Later items stay in the head. */
+    TIDE_ASSERT(entry.max_ms < m->cut_ms ||
+                flush->only != NULL); /* Later items stay in the head. */
     TIDE_ASSERT(entry.level == 0);
     entry.signal = m->signal->id;
     entry.shard = m->shard->id;
@@ -94,6 +95,7 @@ static bool flush_heads(void *context, size_t thread)
     char path[4200];
     const struct tide_flush flush = {.shard = m->shard->id,
                                      .cut_ms = m->cut_ms,
+                                     .only = tide__flush_only_copies(m) ? m->deletion : NULL,
                                      .path = path,
                                      .stop = m->stop,
                                      .large = &work->large,
@@ -157,6 +159,7 @@ static bool is_flushed(const void *context, const struct head *head)
     const struct flush_job *job = context;
 
     return head->signal == job->signal &&
+           (job->deletion == NULL || tide_slice_eq(head->tenant, job->deletion->tenant)) &&
            (job->head_bytes_min == 0 || tide__state_head_usage(head).bytes >= job->head_bytes_min);
 }
 
@@ -180,7 +183,8 @@ enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
     pthread_mutex_destroy(&work.large);
     pthread_mutex_destroy(&work.lock);
     tide_memory_consumer_end(&memory);
-    for (size_t i = 0; job->head_bytes_min > 0 && i < list.count; i++)
+    for (size_t i = 0;
+         tide__flush_is_partial(job) && !tide__flush_only_copies(job) && i < list.count; i++)
         name_tenant(job, list.heads[i]->tenant);
     tide__head_list_deinit(&list);
     return work.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, work.err, "%s", work.diag.text);

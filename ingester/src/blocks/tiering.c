@@ -40,9 +40,12 @@ struct due_block {
 
 /* Returns the facts about the copy of a live block in the cold store. Shared blocks wait until they
  * are rewritten, because each shard would upload the whole file. */
-static struct block_facts cold_facts(const struct tide_block_entry *entry, int64_t before_ms)
+static struct block_facts cold_facts(const struct tide_block_entry *entry, int64_t before_ms,
+                                     int64_t purged_ms)
 {
-    const bool belongs = entry->max_ms < before_ms && entry->share == 0;
+    /* A purge erases segments of the WAL archive only once the cold store has their blocks. */
+    const bool replaces_segments = purged_ms != 0 && entry->min_ms <= purged_ms;
+    const bool belongs = (entry->max_ms < before_ms || replaces_segments) && entry->share == 0;
 
     return (struct block_facts){.status = BLOCK_LIVE,
                                 .place = belongs ? PLACE_HOME : PLACE_AWAY,
@@ -63,7 +66,8 @@ static void scan_shard(void *context, const struct shard_state *state)
 
     for (size_t i = 0; i < state->blocks.count; i++) {
         const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
-        const struct block_facts facts = cold_facts(entry, before_ms);
+        const struct block_facts facts =
+            cold_facts(entry, before_ms, state->archive.coverage.purged_ms);
         struct due_block *block;
 
         if (tide__block_decide(&facts) != BLOCK_COPY)

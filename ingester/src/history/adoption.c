@@ -352,7 +352,7 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
     if (err == TIDE_OK && has_heads)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "a shard goes on with its own heads; repeat the deletions that they have missed, "
-                 "and note that " TIDE__OUTDATED_SUMS,
+                 "and note that span metrics may show a false counter reset",
                  "shard=%u", adoption->shard);
     if (err == TIDE_OK && may_overlap)
         tide_log(

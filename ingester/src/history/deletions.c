@@ -45,10 +45,15 @@ enum tide_err tide__deletion_place(const struct history *truth, const struct tom
 
 /* ---- Undeleting ---- */
 
+static bool is_of_tenant(const struct undelete *request, struct tide_slice tenant)
+{
+    return request->tenant.len == 0 || tide_slice_eq(request->tenant, tenant);
+}
+
 static bool is_selected(const struct history *history, const struct undelete *request,
                         struct tide_slice tenant, int64_t uptime_ms)
 {
-    return (request->tenant.len == 0 || tide_slice_eq(request->tenant, tenant)) &&
+    return is_of_tenant(request, tenant) &&
            tide_wrapping_sub(history->live.uptime_ms, uptime_ms) <=
                tide_saturating_add(request->within_ms, UPTIME_STEP_MS);
 }
@@ -57,6 +62,9 @@ static bool is_selected(const struct history *history, const struct undelete *re
 static bool reverts(const struct history *history, const struct undelete *request,
                     const struct tombstone *stone)
 {
+    if (request->deletion != 0)
+        return stone->tombstone.deletion == request->deletion &&
+               is_of_tenant(request, stone->tombstone.tenant);
     return request->of_deletions && stone->tombstone.step_ms == 0 &&
            is_selected(history, request, stone->tombstone.tenant, stone->added_ms);
 }

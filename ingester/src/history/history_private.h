@@ -218,8 +218,8 @@ struct undelete {
     struct tide_slice tenant; /* Empty: all. */
     bool of_deletions;        /* It reverts deletions. Otherwise it reverts the retention. */
     int64_t within_ms;        /* It reverts what has happened in this much uptime. */
+    uint64_t deletion; /* Unless it is 0, it reverts only the deletion with this id, of any age. */
     bool is_dry_run;
-    bool purges_archive; /* If it reverts a deletion, its log entry has the flag of this name. */
 };
 /* Returns whether an undelete asks for a marked block of the history. */
 bool tide__undelete_wants(const struct history *history, const struct undelete *request,
@@ -464,9 +464,6 @@ struct manifest_writer {
     struct tide_manifest_id followed;
     struct existence_cache existence; /* For the next try of an adoption that has failed. */
 };
-
-/* Ends the warnings of a shard whose heads are older than what it gets from the store. */
-#define TIDE__OUTDATED_SUMS "span metrics and sums of deltas may show a false counter reset"
 
 /* A shard that this node leads, and that may write to the store of a tier. */
 struct new_writer {

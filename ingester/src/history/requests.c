@@ -219,7 +219,6 @@ static enum tide_err try_edit(struct attempt *attempt, uint32_t shard,
         err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK)
         err = change(attempt);
-    entry.purges_archive = attempt->request->purges_archive && attempt->result.tombstones > 0;
     if (err == TIDE_OK && !attempt->request->is_dry_run &&
         attempt->result.blocks + attempt->result.tombstones > 0)
         err = tide__history_edit(attempt->ingester, shard, &before, &after, entry);

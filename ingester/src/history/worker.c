@@ -855,6 +855,12 @@ enum tide_err tide_ingester_check_history(struct tide_ingester *ingester, struct
 {
     const bool is_reader = tide__stores_are_read_only(ingester);
 
+    /* What it takes would never be stored, and its answers lack what the writer has. */
+    for (enum tier tier = 0; ingester->history != NULL && tier < TIERS; tier++)
+        if (atomic_load(&ingester->history->tiers[tier].fenced_count) > 0)
+            return tide_diag_err(diag, TIDE_ERR_CONFLICT,
+                                 "is not ready: it is fenced, because another installation has "
+                                 "changed its store (docs/how-to/disaster-recovery.md)");
     if (is_reader && cannot_follow_splits(ingester))
         return tide_diag_err(diag, TIDE_ERR_CONFLICT,
                              "is not ready: it cannot follow the object store, and its log says "

@@ -62,6 +62,10 @@ static enum tide_err handle_delete(struct request_call *call)
         return err;
     err = handle_await_adoption(call);
     if (err == TIDE_OK)
+        err = tide__deletion_check(call->ingester, request->shard, &tombstone, call->diag);
+    if (err == TIDE_OK)
+        err = tide__flush_before_deletion(call->ingester, request->shard, &tombstone, call->diag);
+    if (err == TIDE_OK)
         err = tide_ingester_delete(call->ingester, request->shard, &tombstone, call->diag);
     tide_tombstone_release(&tombstone);
     if (err == TIDE_OK) /* The data must stay deleted if all disks are lost right now. */
@@ -206,10 +210,11 @@ static enum tide_err handle_undelete(struct request_call *call)
     const struct undelete undelete = {.tenant = tide_proto_slice(request->tenant),
                                       .of_deletions = request->of_deletions,
                                       .within_ms = request->within_ms,
+                                      .deletion = request->deletion,
                                       .is_dry_run = request->is_dry_run};
     struct undelete_result result = {.blocks = 0};
     const enum tide_err err =
-        tide__archive_undelete(call->ingester, request->shard, undelete, &result, call->diag);
+        tide__undelete(call->ingester, request->shard, &undelete, &result, call->diag);
 
     add_changed_marks(&result, call->response);
     return err;

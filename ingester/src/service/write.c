@@ -117,11 +117,13 @@ static enum tide_err check_initialized(struct tide_shard *shard)
     return is_initialized ? TIDE_OK : TIDE_ERR_UNAVAILABLE;
 }
 
-/* The state machine would reject the push, too, but its retries must not fill the Raft log. */
-static enum tide_err check_not_handed_over(struct tide_shard *shard)
+/* Nothing that a reader takes would ever be stored. After a handover the state machine would reject
+ * the push, too, but its retries must not fill the Raft log. */
+static enum tide_err check_writable(struct tide_shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
-    const bool refuses = atomic_load_explicit(&state->refuses_writes, memory_order_relaxed);
+    const bool refuses = atomic_load_explicit(&state->refuses_writes, memory_order_relaxed) ||
+                         tide__stores_are_read_only(shard->ingester);
 
     tide__state_unref(state);
     return refuses && tide__shard_proposes(shard) ? TIDE_ERR_FENCED : TIDE_OK;
@@ -233,7 +235,7 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
     if (err == TIDE_OK)
         err = check_initialized(shard);
     if (err == TIDE_OK)
-        err = check_not_handed_over(shard);
+        err = check_writable(shard);
     if (err == TIDE_OK)
         err = check_deferred(shard, write);
     if (err == TIDE_OK)

@@ -114,6 +114,7 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, size_t
                               memory_order_relaxed);
     shard->client_index = apply->has_client ? index : 0;
     apply->owners = head->owners;
+    apply->was_rolled_back = apply->is_replayed && shard->state->archive.counts_again;
     apply->is_archived = !apply->is_replayed && tide__backlog_is_open(shard, signal);
     err = signal->pushes->apply(shard->appliers[signal->id], head->data, apply);
     if (err != TIDE_OK)

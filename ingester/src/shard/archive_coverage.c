@@ -45,7 +45,8 @@ struct coverage tide__coverage_without_hot(struct coverage coverage, const struc
 
         if (hot_ms == INT64_MAX)
             continue;
-        flushed->whole_index = tide_min_u64(flushed->whole_index, coverage.purged_index);
+        flushed->whole_index =
+            coverage.purged_ms != 0 ? 0 : tide_min_u64(flushed->whole_index, coverage.purged_index);
         flushed->cut_ms = tide_min_i64(flushed->cut_ms, hot_ms);
     }
     return coverage;
@@ -58,7 +59,7 @@ bool tide__coverage_eq(const struct coverage *a, const struct coverage *b)
             a->of[signal].index != b->of[signal].index ||
             a->of[signal].cut_ms != b->of[signal].cut_ms)
             return false;
-    return a->purged_index == b->purged_index;
+    return a->purged_index == b->purged_index && a->purged_ms == b->purged_ms;
 }
 
 Archive__Coverage *tide__coverage_to_message(const struct coverage *coverage, uint64_t floor_index,
@@ -78,6 +79,7 @@ Archive__Coverage *tide__coverage_to_message(const struct coverage *coverage, ui
     room->message.flushed = room->list;
     room->message.floor_index = floor_index;
     room->message.purged_index = coverage->purged_index;
+    room->message.purged_ms = coverage->purged_ms;
     return &room->message;
 }
 
@@ -92,5 +94,6 @@ struct coverage tide__coverage_from_message(const Archive__Coverage *message)
             (struct signal_coverage){message->flushed[i]->whole_index, message->flushed[i]->index,
                                      message->flushed[i]->cut_ms};
     coverage.purged_index = message->purged_index;
+    coverage.purged_ms = message->purged_ms;
     return coverage;
 }

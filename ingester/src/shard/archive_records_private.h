@@ -33,6 +33,9 @@ struct signal_coverage {
 struct coverage {
     struct signal_coverage of[TIDE_SIGNALS];
     uint64_t purged_index; /* A purge has given up the records with a lower index. */
+    /* Unless it is 0, these records are in the cold store, and stay until that has their blocks. So
+     * the blocks with items up to this time move there at once. */
+    int64_t purged_ms;
 };
 
 /* Returns the time before which a record with this index is not needed: INT64_MIN if all of it is,
@@ -109,6 +112,7 @@ struct archive_state {
     uint64_t deleted_index;
     uint64_t sequence;     /* The highest sequence number that it knows: see archive/rollback.c. */
     uint64_t own_sequence; /* The replay skips lower numbers, whose records the log has had. */
+    bool counts_again;     /* The replay follows a rollback: see tide_apply.was_rolled_back. */
 
     /* One of those ranges is not empty. Queries read this first, and so mostly need no lock. */
     _Atomic bool is_incomplete;

@@ -136,6 +136,7 @@ static void await_replay(struct shard_state *state, bool is_reader)
     incomplete_set_all(&state->archive, TIDE__TIMES_ALL);
     state->archive.has_recent = false;
     state->archive.own_sequence = 0;
+    state->archive.counts_again = false;
     if (!is_reader)
         state->archive.replay = state->next_index;
 }
@@ -171,6 +172,7 @@ static enum tide_err apply_progress(struct tide_shard *shard, const Archive__Pro
         archive->replay = 0;
         archive->deleted_index = 0;
         archive->own_sequence = 0;
+        archive->counts_again = false;
         archive->sequence = tide_max_u64(archive->sequence, progress->sequence);
     }
     if (progress->is_done && progress->index_end != 0) {
@@ -216,6 +218,7 @@ static void apply_rollback(struct shard_state *state, const Archive__Rollback *r
     }
     await_replay(state, false);
     archive->own_sequence = archive->sequence;
+    archive->counts_again = rollback->counts_again;
     archive->sequence = tide_max_u64(archive->sequence, rollback->sequence);
 }
 
@@ -233,6 +236,9 @@ static void apply_numbers(struct shard_state *state, const Archive__Change *chan
         state->archive.deleted_index = change->deleted_index;
     } else if (change->what_case == ARCHIVE__CHANGE__WHAT_PURGE) {
         state->archive.coverage.purged_index = tide__catalog_next_index(&state->blocks);
+    } else if (change->what_case == ARCHIVE__CHANGE__WHAT_PURGED_MS) {
+        state->archive.coverage.purged_index = tide__catalog_next_index(&state->blocks);
+        state->archive.coverage.purged_ms = change->purged_ms;
     } else if (change->what_case == ARCHIVE__CHANGE__WHAT_SEQUENCE) {
         state->archive.sequence = tide_max_u64(state->archive.sequence, change->sequence);
     } else if (change->what_case == ARCHIVE__CHANGE__WHAT_ROLLBACK) {
@@ -258,7 +264,8 @@ enum tide_err tide__apply_archive(struct tide_shard *shard, const Archive__Chang
          change->purge == ARCHIVE__CHANGE__PURGE__LEAVES_GAP))
         tide__backlog_lose_archive(state, state->next_index);
     if (change->what_case == ARCHIVE__CHANGE__WHAT_FLOOR_INDEX ||
-        change->what_case == ARCHIVE__CHANGE__WHAT_PURGE)
+        change->what_case == ARCHIVE__CHANGE__WHAT_PURGE ||
+        change->what_case == ARCHIVE__CHANGE__WHAT_PURGED_MS)
         tide__history_note_change(shard);
     return TIDE_OK;
 }
@@ -292,6 +299,7 @@ void tide__archive_state_write(struct shard_state *state, struct tide_buf *out)
     message.deleted_index = archive->deleted_index;
     message.sequence = archive->sequence;
     message.own_sequence = archive->own_sequence;
+    message.counts_again = archive->counts_again;
     part.archive = &message;
     tide_proto_write(&part, out);
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
@@ -323,6 +331,7 @@ enum tide_err tide__archive_state_restore(struct shard_state *state, const Archi
     archive->deleted_index = message->deleted_index;
     archive->sequence = message->sequence;
     archive->own_sequence = message->own_sequence;
+    archive->counts_again = message->counts_again;
     incomplete_set_from_messages(archive, message->incomplete, message->n_incomplete);
     for (size_t i = 0; err == TIDE_OK && i < message->n_backlogs && i < TIDE_SIGNALS; i++)
         err = tide__backlog_restore(state, (enum tide_signal_id)i, message->backlogs[i]);

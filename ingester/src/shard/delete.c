@@ -217,7 +217,7 @@ static enum tide_err delete_from(struct tide_shard *shard, const struct tide_tom
 {
     struct shard_state *state = tide__shard_state(shard);
     struct tide_buf item = {0};
-    enum tide_err err = has_room(state, t) ? TIDE_OK : TIDE_ERR_LIMIT;
+    enum tide_err err = TIDE_OK;
 
     /* Blocks or replayed items would come later, and escape the deletion. */
     if (atomic_load(&state->is_attaching) || tide__state_summary(state).replay != 0)
@@ -278,11 +278,19 @@ static bool is_too_complex(const struct tide_tombstone *t)
     return instructions > INSTRUCTIONS_MAX;
 }
 
-enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
+static enum tide_err explain_limit(uint32_t id, struct tide_diag *diag)
+{
+    return tide_diag_err(
+        diag, TIDE_ERR_LIMIT,
+        "shard %u: too many tombstones are waiting for compaction: call clean_tombstones first",
+        id);
+}
+
+enum tide_err tide__deletion_check(struct tide_ingester *ingester, uint32_t id,
                                    const struct tide_tombstone *tombstone, struct tide_diag *diag)
 {
     struct tide_shard *shard;
-    enum tide_err err = TIDE_ERR_NOT_LEADER;
+    bool fits = true;
 
     if (is_too_complex(tombstone))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
@@ -291,6 +299,26 @@ enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
         return tide_diag_err(diag, TIDE_ERR_INVALID, "a matcher of the deletion has no label name");
     if (!tide_item_ids_are_sorted(tombstone->item_ids))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the ids of the deletion are not sorted");
+    shard = tide__shard_use(ingester, id);
+    if (shard != NULL) {
+        struct shard_state *state = tide__shard_state(shard);
+
+        fits = has_room(state, tombstone);
+        tide__state_unref(state);
+        tide__shard_release(shard);
+    }
+    return fits ? TIDE_OK : explain_limit(id, diag);
+}
+
+enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
+                                   const struct tide_tombstone *tombstone, struct tide_diag *diag)
+{
+    struct tide_shard *shard;
+    enum tide_err err = tide__deletion_check(ingester, id, tombstone, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = TIDE_ERR_NOT_LEADER;
     shard = tide__shard_use(ingester, id);
     if (shard != NULL && tide__shard_proposes(shard))
         err = tombstone->item_ids.len > 0 ? delete_ids_from(shard, *tombstone)
@@ -306,10 +334,7 @@ enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
     if (err == TIDE_ERR_NOT_LEADER)
         return tide_diag_err(diag, err, "this node does not lead shard %u", id);
     if (err == TIDE_ERR_LIMIT)
-        return tide_diag_err(
-            diag, err,
-            "shard %u: too many tombstones are waiting for compaction: call clean_tombstones first",
-            id);
+        return explain_limit(id, diag);
     return err == TIDE_OK ? TIDE_OK
                           : tide_diag_err(diag, err, "shard %u: %s", id, tide_err_text(err));
 }

@@ -168,6 +168,7 @@ enum tide_err tide__apply_edit(struct tide_shard *shard, const History__Edit *ed
         *outcome = TIDE_ERR_CONFLICT;
         return TIDE_OK;
     }
+    atomic_fetch_add(&shard->surprises, edit->live.len > 0);
     pthread_rwlock_wrlock(&state->lock);
     err = edit_locked(state, shard->id, edit);
     pthread_rwlock_unlock(&state->lock);

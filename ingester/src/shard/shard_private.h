@@ -293,7 +293,8 @@ struct tide_shard {
     /* Threads that have read `publications`, and may propose a push that relies on it. */
     _Atomic uint32_t proposers;
     /* Counts the events after which blocks may have items that the heads have not seen on their way
-     * there: changes of the leader, and blocks that a restore or an import has added. */
+     * there: changes of the leader, and blocks that a restore, an import or an undelete has added.
+     */
     _Atomic uint32_t surprises;
     struct blocks_part *blocks_part;
     struct repair_part *repair_part;
@@ -970,6 +971,11 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_deletion(struct tide_shard *shard, u
  * tide_deletion_ops.delete_plan and of the log. */
 TIDE_CHECK_RESULT enum tide_err tide__delete_in_heads(struct tide_shard *shard,
                                                       const struct tide_tombstone *t);
+/* Refuses what tide_ingester_delete() would, before anything is done for it. Errors, with diag:
+ * TIDE_ERR_INVALID, TIDE_ERR_LIMIT. */
+TIDE_CHECK_RESULT enum tide_err tide__deletion_check(struct tide_ingester *ingester, uint32_t id,
+                                                     const struct tide_tombstone *tombstone,
+                                                     struct tide_diag *diag);
 /* Writes the item of a deletion; the keys are for TIDE__ITEM_DELETE_PART. */
 void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, uint32_t first_key,
                           uint32_t last_key, struct tide_buf *item);

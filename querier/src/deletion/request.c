@@ -2,10 +2,15 @@
 #include "deletion_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/number.h"
+#include "tide/base/random.h"
 #include "tide/base/units.h"
+
+#include <inttypes.h>
+#include <stdio.h>
 
 /* A deletion may read all data of its tenant, so the timeout of queries does not apply. */
 #define DEADLINE_MS 3600000
@@ -15,6 +20,8 @@
 #define RELATIVE_SECONDS_MIN (-1e9)
 /* A large deletion tries this often whether compaction has made room for its next tombstone. */
 #define ROOM_POLL_MS 1000
+/* Scripts that read numbers as doubles keep such an id exact. */
+#define ID_COUNT (UINT64_C(1) << 53)
 
 static const char *const item_names[TIDE_SIGNALS] = {"samples", "lines", "spans"};
 
@@ -108,19 +115,6 @@ static enum tide_err apply_ids(const struct deletion *deletion, uint8_t *ids, si
     return err;
 }
 
-/* With a regular expression, heads lose their items before the shard has the tombstone. The warning
- * comes first, because a process that dies in between can give none. */
-static enum tide_err apply_fallback(const struct deletion *deletion,
-                                    const struct tide_tombstone *tombstone)
-{
-    if (tide_tombstone_has_regex(tombstone))
-        tide_log(TIDE_LOG_WARN, "querier",
-                 "deleting many lines by a regular expression; if the request fails, repeat it and "
-                 "then make a backup, or readers and takeovers may keep unflushed lines",
-                 "tenant=%.*s", TIDE_SLICE_ARGS(tombstone->tenant));
-    return tide__deletion_apply(deletion, tombstone);
-}
-
 enum tide_err tide__deletion_await_adoption(const struct deletion *deletion)
 {
     struct call *call = deletion->call;
@@ -164,7 +158,7 @@ enum tide_err tide__deletion_by_ids(struct deletion *deletion, tide__deletion_se
     else if (!tide_matches_overflow(&matches))
         err = apply_ids(deletion, matches.ids, matches.id_count);
     else if (fallback != NULL)
-        err = apply_fallback(deletion, fallback);
+        err = tide__deletion_apply(deletion, fallback);
     else
         err = tide_diag_err(&call->diag, TIDE_ERR_LIMIT,
                             "nothing was deleted, because the query matches more than %u %s: "
@@ -175,6 +169,25 @@ enum tide_err tide__deletion_by_ids(struct deletion *deletion, tide__deletion_se
 }
 
 /* ---- Requests ---- */
+
+/* The id is given out before anything is deleted, since a request that fails may have deleted a
+ * part. It is random, so that it says nothing of the request. */
+static enum tide_err draw_id(struct deletion *deletion)
+{
+    struct call *call = deletion->call;
+    uint64_t bits;
+    char text[24];
+    const enum tide_err err = tide_random_bytes(&bits, sizeof(bits), &call->diag);
+
+    if (err != TIDE_OK)
+        return err;
+    deletion->scope.deletion = bits % ID_COUNT + 1;
+    snprintf(text, sizeof(text), "%" PRIu64, deletion->scope.deletion);
+    tide_http_add_header(call->x, "Tidemark-Deletion", text);
+    tide_log(TIDE_LOG_INFO, "querier", "received a deletion", "deletion=%s tenant=%.*s of=%s", text,
+             TIDE_SLICE_ARGS(call->tenant), item_names[deletion->scope.signal]);
+    return TIDE_OK;
+}
 
 static enum tide_err begin(struct deletion *deletion)
 {
@@ -191,7 +204,10 @@ static enum tide_err begin(struct deletion *deletion)
         err = tide_tenant_writable(call->tenant, &call->diag);
     if (err == TIDE_OK)
         err = tide_http_api_param_bool(call->x, "dry_run", &deletion->is_dry_run, &call->diag);
-    return err;
+    /* Older ingesters would drop the id from their tombstones. */
+    return err == TIDE_OK && !deletion->is_dry_run && tide_format() >= TIDE_FORMAT_0_5
+               ? draw_id(deletion)
+               : err;
 }
 
 static void respond_counts(const struct deletion *deletion)

@@ -2,15 +2,15 @@
 #include "deletion_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/log.h"
 #include "tide/base/number.h"
 #include "tide/base/rfc3339.h"
 #include "tide/model/downsample_overlap.h"
 
 /* Limits the regular expressions of all selectors, which are in memory together. */
 #define INSTRUCTIONS_MAX 2000000u
-/* A deletion works while the bucket is away, so it waits no longer than this for its warning. */
-#define WARNING_WAIT_MS 10000
+/* A deletion may be the remedy for a store that is slow, so it looks no longer for downsampled
+ * data. */
+#define LOOK_MS_MAX 10000
 
 /* Returns whether one of `count` selections has a series. */
 static bool is_selected(const struct selection *selections, size_t count, struct tide_labels labels)
@@ -130,43 +130,33 @@ static int64_t resolution_at(struct call *call, const struct selection *selectio
     return 0;
 }
 
-/* Says how far a deletion reaches beyond its range: in the response of a dry run, and otherwise in
- * the log, since clients of Prometheus expect no body. */
-static void warn_of_edge(struct deletion *deletion, const char *direction, int64_t time_ms)
-{
-    char time[TIDE_RFC3339_TEXT_MAX];
-    struct tide_diag warning = {{0}};
-    struct tide_slice text;
-
-    tide_diag_set(&warning,
-                  "only downsampled data is left, which loses whole intervals, so the deletion "
-                  "reaches %s %s",
-                  direction, tide_rfc3339_write(time_ms, 1000, 3, time));
-    if (!deletion->is_dry_run) {
-        tide_log(TIDE_LOG_WARN, "querier", "a deletion exceeds its time range",
-                 "tenant=%.*s warning=%s", TIDE_SLICE_ARGS(deletion->scope.tenant), warning.text);
-        return;
-    }
-    text = tide__list_text(&deletion->warnings, tide_slice_str(warning.text));
-    (void)tide__list_add(&deletion->warnings, &text);
-}
-
-static void warn_of_whole_intervals(struct deletion *deletion, const struct selection *selections,
-                                    size_t count)
+/* Refuses a deletion that would reach beyond its range, and names the range that it would have. */
+static enum tide_err check_whole_intervals(struct deletion *deletion,
+                                           const struct selection *selections, size_t count)
 {
     const int64_t min_ms = deletion->scope.min_ms, max_ms = deletion->scope.max_ms;
     struct tide_query_limits *limits = &deletion->call->limits;
     const int64_t deadline_mono_ms = limits->deadline_mono_ms;
-    int64_t first_ms, last_ms;
+    int64_t first_ms, last_ms, start_ms = min_ms, end_ms = max_ms;
+    char start[TIDE_RFC3339_TEXT_MAX], end[TIDE_RFC3339_TEXT_MAX];
 
-    limits->deadline_mono_ms = tide_clock_mono_ms() + WARNING_WAIT_MS;
+    limits->deadline_mono_ms = tide_clock_mono_ms() + LOOK_MS_MAX;
     first_ms = resolution_at(deletion->call, selections, count, min_ms);
     last_ms = resolution_at(deletion->call, selections, count, max_ms);
     limits->deadline_mono_ms = deadline_mono_ms;
-    if (first_ms != 0 && tide_downsample_interval_start(min_ms, first_ms) < min_ms)
-        warn_of_edge(deletion, "back to", tide_downsample_interval_start(min_ms, first_ms));
-    if (last_ms != 0 && tide_downsample_interval_end(max_ms, last_ms) > max_ms)
-        warn_of_edge(deletion, "up to", tide_downsample_interval_end(max_ms, last_ms));
+    if (first_ms != 0)
+        start_ms = tide_downsample_interval_start(min_ms, first_ms);
+    if (last_ms != 0)
+        end_ms = tide_downsample_interval_end(max_ms, last_ms);
+    if (start_ms == min_ms && end_ms == max_ms)
+        return TIDE_OK;
+    return tide_diag_err(&deletion->call->diag, TIDE_ERR_INVALID,
+                         "nothing was deleted: only downsampled data is left there, which loses "
+                         "whole intervals. Give%s%s%s%s",
+                         start_ms != min_ms ? " start=" : "",
+                         start_ms != min_ms ? tide_rfc3339_write(start_ms, 1000, 3, start) : "",
+                         end_ms != max_ms ? " end=" : "",
+                         end_ms != max_ms ? tide_rfc3339_write(end_ms, 1000, 3, end) : "");
 }
 
 /* ---- The request ---- */
@@ -207,9 +197,10 @@ static enum tide_err serve(struct deletion *deletion)
                                 "the regular expressions are too large for a deletion: split them");
     }
     if (err == TIDE_END) {
-        warn_of_whole_intervals(deletion, list.items, list.count);
-        err = deletion->is_dry_run ? count_all(deletion, list.items, list.count)
-                                   : delete_all(deletion, list.items, list.count);
+        err = check_whole_intervals(deletion, list.items, list.count);
+        if (err == TIDE_OK)
+            err = deletion->is_dry_run ? count_all(deletion, list.items, list.count)
+                                       : delete_all(deletion, list.items, list.count);
     }
     for (size_t i = 0; i < list.count; i++)
         tide__selection_end((struct selection *)list.items + i);

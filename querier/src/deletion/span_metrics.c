@@ -374,7 +374,8 @@ static enum tide_err delete_alternation(struct erasure *e,
                                              .min_ms = select->mint_ms,
                                              .max_ms = select->maxt_ms,
                                              .matchers = matchers,
-                                             .matcher_count = select->matcher_count + 1};
+                                             .matcher_count = select->matcher_count + 1,
+                                             .deletion = e->deletion->scope.deletion};
     struct tide_matcher *last = &matchers[select->matcher_count];
     enum tide_err err =
         e->text.failed ? TIDE_ERR_NO_MEMORY

@@ -111,8 +111,7 @@ void model_begin_deletion(struct client *client, size_t count, const struct dele
         /* A deletion by ids misses an item that only the WAL archive has. */
         if (item->presence == ITEM_PRESENT || kind_of(client)->is_metric)
             item->was_undeleted = false;
-        /* Only what was in blocks can be undeleted. */
-        if (item->presence == ITEM_PRESENT && item->stored_us != SIM_NEVER)
+        if (item->presence == ITEM_PRESENT)
             item->restorable_us = sim_now() + deletion_delay_us - UPTIME_ERROR_US;
         item->was_deleted = client->kind != CLIENT_DASHBOARDS;
         item->is_in_request = true;

@@ -1,6 +1,7 @@
 #include "tide/admin/blocks_api.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
@@ -367,6 +368,26 @@ static enum tide_err read_choice(struct tide_http_exchange *x, const char *name,
                          yes);
 }
 
+static enum tide_err read_deletion(struct tide_http_exchange *x, Shard__Request *request,
+                                   struct tide_diag *diag)
+{
+    struct tide_slice text;
+    int64_t id;
+
+    if (!tide_http_param(x, "deletion", &text))
+        return TIDE_OK;
+    /* An older ingester would ignore the id, and revert all deletions. */
+    if (!tide_number_parse_i64(text, &id) || id <= 0 || tide_format() < TIDE_FORMAT_0_5)
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "the parameter \"deletion\" must be the Tidemark-Deletion of a response");
+    if (request->within_ms != INT64_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "give either \"deletion\" or \"within\"");
+    request->deletion = (uint64_t)id;
+    request->of_deletions = true;
+    return TIDE_OK;
+}
+
 static void handle_undelete(void *context, struct tide_http_exchange *x)
 {
     Shard__Request request = SHARD__REQUEST__INIT;
@@ -385,10 +406,13 @@ static void handle_undelete(void *context, struct tide_http_exchange *x)
         !tide_duration_parse(within, &request.within_ms))
         err = tide_diag_err(&diag, TIDE_ERR_INVALID,
                             "the parameter \"within\" must be a duration such as 30m");
+    if (err == TIDE_OK)
+        err = read_deletion(x, &request, &diag);
     /* Older deletions may have been wanted, and may have been required by law. */
-    if (err == TIDE_OK && of_deletions && request.within_ms == INT64_MAX)
+    if (err == TIDE_OK && of_deletions && request.within_ms == INT64_MAX && request.deletion == 0)
         err = tide_diag_err(&diag, TIDE_ERR_INVALID,
-                            "to revert deletions, say how old they may be, with \"within\"");
+                            "to revert deletions, name one with \"deletion\", or say how old they "
+                            "may be, with \"within\"");
     if (err == TIDE_OK)
         edit_marks(context, x, request);
     else
@@ -449,8 +473,9 @@ void tide_blocks_api_routes(struct tide_blocks_api *api, struct tide_http_routes
          FORM_BYTES_MAX, handle_unreferenced, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/blocks/remove?block", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_remove, api, TIDE_HTTP_REFUSES},
-        {"POST", "/api/v1/admin/blocks/undelete?cause&within&tenant&dry_run", TIDE_HTTP_ADMIN_ALL,
-         TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_undelete, api, TIDE_HTTP_REFUSES},
+        {"POST", "/api/v1/admin/blocks/undelete?cause&deletion&within&tenant&dry_run",
+         TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX, handle_undelete, api,
+         TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/blocks/purge?tenant", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
          FORM_BYTES_MAX, handle_purge, api, TIDE_HTTP_REFUSES},
         {"POST", "/api/v1/admin/handover", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,

@@ -222,8 +222,8 @@ enum tide_err tide_ingester_health(const struct tide_ingester *ingester);
 /* Returns how many shards have stopped, because their logs need a newer version of Tidemark. */
 uint32_t tide_ingester_stopped_shards(struct tide_ingester *ingester);
 /* Checks that the shards on this node have the history that is in the store. Errors with diag:
- * TIDE_ERR_UNAVAILABLE, one is still attaching; TIDE_ERR_CONFLICT, one is read-only, and cannot
- * follow the store. */
+ * TIDE_ERR_UNAVAILABLE, one is still attaching; TIDE_ERR_CONFLICT, one is fenced, or is read-only
+ * and cannot follow the store. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_check_history(struct tide_ingester *ingester,
                                                             struct tide_diag *diag);
 /* Uploads what the WAL archive lacks, unless the last upload has failed. It is for a process that

@@ -211,6 +211,7 @@ Store__Tombstone *tide_tombstone_to_message(const struct tide_tombstone *tombsto
     out->matchers = matchers;
     out->shard = tombstone->shard;
     out->index = tombstone->index;
+    out->deletion = tombstone->deletion;
     out->item_ids = tide_proto_bytes(tombstone->item_ids);
     out->n_line_filters = tombstone->line_filter_count;
     if (out->n_line_filters == 0)
@@ -243,6 +244,7 @@ enum tide_err tide_tombstone_from_message(const Store__Tombstone *message, struc
         .max_ms = message->max_ms,
         .step_ms = message->item_ids.len > 0 ? 0 : message->step_ms,
         .matcher_count = message->n_matchers,
+        .deletion = message->deletion,
     };
     enum tide_err err = message->signal >= TIDE_SIGNALS ? TIDE_ERR_CORRUPT
                         : t.tenant.len != message->tenant.len

@@ -77,9 +77,11 @@ struct tide_push_record *tide__record_of_tombstone(const struct tide_tombstone *
 {
     struct tide_buf bytes = {0};
     const struct tide_catalog_sink encoder = tide_catalog_encoder(&bytes);
+    struct tide_tombstone stored = *tombstone;
     struct tide_push_record *record;
 
-    encoder.tombstone(encoder.context, tombstone);
+    stored.deletion = 0; /* No undelete looks into heads, and its field would follow the ids. */
+    encoder.tombstone(encoder.context, &stored);
     record = bytes.failed ? NULL : record_new(TIDE_RECORD_TOMBSTONE, tide_buf_view(&bytes));
     tide_buf_deinit(&bytes);
     if (record == NULL)

@@ -189,6 +189,23 @@ enum tide_err tide_push_head_delete_step(void *context, const struct tide_deleti
     return tide__push_head_append(head, record, false);
 }
 
+bool tide_push_head_has_items(void *context, const struct tide_tombstone *tombstone)
+{
+    struct tide_push_head *head = context;
+    bool has = false;
+
+    pthread_mutex_lock(&head->lock);
+    for (size_t i = 0; !has && i < head->count; i++) {
+        const struct tide_push_record *record = head->records[i];
+
+        has = record->kind == TIDE_RECORD_PUSH &&
+              record->min_ns / TIDE_NS_PER_MS <= tombstone->max_ms &&
+              record->max_ns / TIDE_NS_PER_MS >= tombstone->min_ms;
+    }
+    pthread_mutex_unlock(&head->lock);
+    return has;
+}
+
 enum tide_err tide_push_head_delete_plan(void *context, const struct tide_tombstone *tombstone,
                                          const struct tide_deletion_sink *sink)
 {

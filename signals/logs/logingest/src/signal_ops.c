@@ -261,6 +261,7 @@ static const struct tide_deletion_ops deletion_ops = {
     .truncate = tide_push_head_truncate,
     .delete_step = delete_step,
     .delete_plan = tide_push_head_delete_plan,
+    .has_items = tide_push_head_has_items,
 };
 
 static const struct tide_checkpoint_ops checkpoint_ops = {

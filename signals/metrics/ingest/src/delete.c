@@ -40,6 +40,24 @@ uint64_t tide__delete_cost(struct tide_head *head, uint32_t ref, const struct ti
     return SERIES_SAMPLES + (is_covered(&extent, t) ? 0 : extent.samples);
 }
 
+bool tide__delete_has_items(void *head, const struct tide_tombstone *t)
+{
+    const struct tenant *tenant = head;
+    struct tide_series_set *set;
+    bool has = false;
+
+    if (tide__delete_select(tenant->head, t, NULL, &set) != TIDE_OK)
+        return true;
+    for (size_t i = 0; !has && i < set->count; i++) {
+        struct tide_head_extent extent;
+
+        tide_head_extent(tenant->head, tide_head_set_ref(set, i), &extent);
+        has = is_touched(&extent, t);
+    }
+    set->ops->free(set);
+    return has;
+}
+
 /* A deletion in one head. */
 struct deleting {
     struct tide_head *head;

@@ -235,14 +235,13 @@ static void warn_of_lost_exemplars(const struct tenant *tenant, const struct tid
                  "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
 }
 
-static enum tide_err make_blocks(struct writer *w, const struct tenant *tenant)
+static enum tide_err make_blocks(struct writer *w, const struct tenant *tenant,
+                                 const struct tide_select *select)
 {
     const int64_t cut_ms = w->flush->cut_ms;
-    const struct tide_select select = {
-        .tenant = tenant->name, .mint_ms = INT64_MIN, .maxt_ms = cut_ms - 1, .any_order = true};
     struct census census;
     struct tide_series_set *set;
-    enum tide_err err = tide_head_select_sealed(tenant->head, &select, cut_ms, &set);
+    enum tide_err err = tide_head_select_sealed(tenant->head, select, cut_ms, &set);
 
     if (err != TIDE_OK)
         return err;
@@ -263,12 +262,46 @@ static enum tide_err make_blocks(struct writer *w, const struct tenant *tenant)
     return err;
 }
 
+static enum tide_err copy_selected(struct writer *w, const struct tenant *tenant,
+                                   const struct tide_select *select)
+{
+    struct census census;
+    struct tide_series_set *set;
+    enum tide_err err = tide_head_select(tenant->head, select, NULL, &set);
+
+    if (err != TIDE_OK)
+        return err;
+    census_take(tenant->head, set, &census);
+    if (census.all.samples > 0)
+        err = make_block(w, tenant, set, slice_choose(&census.all, set->count), select->mint_ms,
+                         select->maxt_ms);
+    set->ops->free(set);
+    return err;
+}
+
+static struct tide_select selection_of(const struct tenant *tenant, const struct tide_flush *flush)
+{
+    const struct tide_tombstone *only = flush->only;
+
+    if (only == NULL)
+        return (struct tide_select){.tenant = tenant->name,
+                                    .mint_ms = INT64_MIN,
+                                    .maxt_ms = flush->cut_ms - 1,
+                                    .any_order = true};
+    return (struct tide_select){.tenant = tenant->name,
+                                .matchers = only->matchers,
+                                .matcher_count = only->matcher_count,
+                                .mint_ms = only->min_ms,
+                                .maxt_ms = only->max_ms,
+                                .any_order = true};
+}
+
 /* Exemplars are copied into the blocks, and stay in their ring. */
 enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tide_diag *diag)
 {
     struct tenant *tenant = head;
     struct tide_exemplars *ring = atomic_load(&tenant->exemplars);
-    const struct tide_select old = {.mint_ms = INT64_MIN, .maxt_ms = flush->cut_ms - 1};
+    const struct tide_select select = selection_of(tenant, flush);
     struct writer writer = {.flush = flush, .diag = diag};
     struct tide_arena *arena = NULL;
     enum tide_err err = TIDE_OK;
@@ -276,11 +309,12 @@ enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tid
     if (ring != NULL) {
         arena = tide_arena_new(0);
         err = arena == NULL ? TIDE_ERR_NO_MEMORY
-                            : tide__exemplars_find(tenant, &old, NULL, arena, &writer.exemplars,
+                            : tide__exemplars_find(tenant, &select, NULL, arena, &writer.exemplars,
                                                    &writer.exemplar_series);
     }
     if (err == TIDE_OK)
-        err = make_blocks(&writer, tenant);
+        err = flush->only != NULL ? copy_selected(&writer, tenant, &select)
+                                  : make_blocks(&writer, tenant, &select);
     tide_arena_free(arena);
     return err;
 }

@@ -553,6 +553,7 @@ TIDE_CHECK_RESULT enum tide_err tide__delete_select(struct tide_head *head,
 TIDE_CHECK_RESULT enum tide_err tide__delete_matched(struct tenant *tenant,
                                                      const struct tide_tombstone *t,
                                                      const struct tide_deletion_sink *sink);
+bool tide__delete_has_items(void *head, const struct tide_tombstone *t);
 enum tide_err tide__delete_step(void *head, const struct tide_deletion *deletion);
 enum tide_err tide__delete_plan(void *head, const struct tide_tombstone *t,
                                 const struct tide_deletion_sink *sink);

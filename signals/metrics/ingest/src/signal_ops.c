@@ -300,6 +300,7 @@ static const struct tide_deletion_ops deletion_ops = {
     .truncate = truncate_before,
     .delete_step = tide__delete_step,
     .delete_plan = tide__delete_plan,
+    .has_items = tide__delete_has_items,
 };
 
 static const struct tide_checkpoint_ops checkpoint_ops = {

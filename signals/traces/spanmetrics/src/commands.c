@@ -38,6 +38,8 @@ void tide__span_command_write(const struct command *command, struct tide_buf *ou
     tide_buf_bytes(out, command->batch);
     if (is_extended)
         tide_buf_uvarint(out, command->service_label_sets_max);
+    if (is_extended && command->keeps_old_times)
+        tide_buf_byte(out, 1);
 }
 
 /* Reads a command without looking into its batch. Returns false if it is invalid. */
@@ -60,6 +62,8 @@ static bool command_read(struct tide_slice push, struct command *out)
         out->batch = tide_get_bytes(&r);
         if (is_extended)
             out->service_label_sets_max = (uint32_t)tide_get_uvarint_max(&r, TIDE__LABEL_SETS_MAX);
+        if (is_extended && r.rest.len > 0)
+            out->keeps_old_times = tide_get_kind(&r, 1) == 1;
         if (out->interval_ms == 0 || out->interval_ms % 1000 != 0)
             return false;
     }
@@ -159,12 +163,18 @@ static enum tide_err label_set_add(struct tide_span_metrics *state, const struct
     if (set == NULL)
         return TIDE_ERR_NO_MEMORY;
     while (err == TIDE_OK && tide__cell_next(encoded, &cell)) {
+        /* After a rollback, stored samples have these counts already, and no later one may lack
+         * them. A label set with earlier counts needs no room for a 0. */
+        const bool keeps_time =
+            command->keeps_old_times && set->count > 0 && set->cells[0].time_ms <= cell.time_ms;
+
         if (cell.time_ms < oldest_ms)
             tide__warn_of_moved_counts(state->tenant, cell.time_ms < delayed_ms ? MOVED_BY_OUTAGE
                                                                                 : MOVED_BY_LIMIT);
-        cell.time_ms = cell.time_ms < oldest_ms   ? oldest_ms
-                       : cell.time_ms > newest_ms ? newest_ms
-                                                  : cell.time_ms;
+        if (cell.time_ms < oldest_ms && !keeps_time)
+            cell.time_ms = oldest_ms;
+        else if (cell.time_ms > newest_ms)
+            cell.time_ms = newest_ms;
         err = tide__counts_add(totals, set, cell, limits.cells_max);
     }
     if (encoded->exemplar.time_ms >= set->exemplar.time_ms + distance_ms ||

@@ -6,6 +6,7 @@
  * What comes later than that revises these samples with the next ones. */
 #include "writer_private.h"
 
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/signal/push_group.h"
 
@@ -92,8 +93,10 @@ static void queue_batch(void *context, uint32_t shard, struct tide_span_metrics 
     const uint32_t key = tide__aggregating_key(state->tenant, options->identity_seed);
     const uint32_t tenant_hash = tide_tenant_hash(state->tenant);
     const struct tide_routing routing = options->sink->routing(options->sink->context);
-    struct command command = {
-        .tenant = state->tenant, .clock_ms = step->now_ms, .kind = COMMAND_ADD};
+    struct command command = {.tenant = state->tenant,
+                              .clock_ms = step->now_ms,
+                              .kind = COMMAND_ADD,
+                              .keeps_old_times = tide_format() >= TIDE_FORMAT_0_5};
     struct outgoing *out = NULL;
 
     if (shard >= routing.shard_count) /* It has just been split off. */

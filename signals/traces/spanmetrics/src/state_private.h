@@ -107,6 +107,7 @@ struct command {
     uint32_t source; /* The shard that numbers the batch: source_of() in generator.c. */
     uint32_t interval_ms, label_sets_max, service_label_sets_max;
     struct tide_slice batch;
+    bool keeps_old_times;           /* From format level 10 on. */
     struct tide_slice fingerprints; /* Only for COMMAND_FORGET. */
 };
 

@@ -1,5 +1,6 @@
 #include "writer_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -221,6 +222,19 @@ static int64_t first_time(const struct writing *w, const struct written *written
     return tide__round_up(from_ms, interval_ms);
 }
 
+/* Returns from when on a label set that this writer has not written yet has news. After a long
+ * downtime, earlier samples could be below those that a rollback has left in the store, and would
+ * soon be too old for a revision. */
+static int64_t first_news(const struct writing *w, struct encoded_label_set rest, struct cell cell,
+                          int64_t from_ms)
+{
+    while (cell.time_ms < from_ms)
+        if (!tide__cell_next(&rest, &cell))
+            return w->writer->newest_ms;
+    return tide_max_i64(from_ms, tide__round_up(cell.time_ms, w->writer->interval_ms) -
+                                     w->writer->interval_ms);
+}
+
 static bool has_series(enum key_type type, size_t series)
 {
     return series % TIDE__FAMILY_SERIES != PART_NATIVE ||
@@ -274,6 +288,9 @@ static void label_set_add(struct writing *w, struct written *written, struct enc
     bool has_cell = tide__cell_next(set, &cell);
     int64_t time_ms = has_cell ? first_time(w, written, &cell) : INT64_MAX;
 
+    if (has_cell && written->written_ms == 0)
+        time_ms = tide_min_i64(first_news(w, *set, cell, time_ms),
+                               tide_max_i64(time_ms, writer->newest_ms));
     if (time_ms > writer->newest_ms || !tide__key_unpack(set->key, &key))
         return;
     /* The next sample then has all that the missing ones would have gained. */

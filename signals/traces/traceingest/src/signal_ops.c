@@ -286,6 +286,7 @@ static const struct tide_deletion_ops deletion_ops = {
     .truncate = truncate_before,
     .delete_step = tide_push_head_delete_step,
     .delete_plan = tide_push_head_delete_plan,
+    .has_items = tide_push_head_has_items,
 };
 
 static const struct tide_checkpoint_ops checkpoint_ops = {

@@ -100,9 +100,12 @@ enum tide_err tide__trace_apply(void *context, void *to, struct tide_apply *appl
     if (tide_span_command_is(apply->push))
         return tide_span_metrics_apply(head->span_metrics, apply->push,
                                        tide_ingester_identity_seed(applier->traces->ingester));
-    if (apply->is_replayed) /* Its spans were counted when it was first applied. */
+    /* Its spans were counted when it was first applied, unless that was rolled back. */
+    if (apply->is_replayed &&
+        (!apply->was_rolled_back || tide_push_head_is_retry(applier->pushes, to, apply->push)))
         return tide_push_head_apply(applier->pushes, head, apply);
-    if (owners != NULL && tide_push_head_is_retry(applier->pushes, to, apply->push))
+    if (owners != NULL &&
+        (apply->is_replayed || tide_push_head_is_retry(applier->pushes, to, apply->push)))
         owners = NULL;
     err = tide_traces_push_read(apply->push, &push, NULL);
     if (err == TIDE_OK && (push.span_metrics.interval_ms > 0 || owners != NULL))

@@ -40,7 +40,7 @@
     X(DISK_FULL, 503, "no disk space left")                                                        \
     X(MEMORY_SHORT, 503, "new series are rejected under memory pressure: retry later")             \
     X(MEMORY_LIMIT, 400, "no memory is left for new series (storage.memory_limit)")                \
-    X(FENCED, 503, "another writer has taken the object store over")                               \
+    X(FENCED, 503, "this installation is not the writer of its store")                             \
     X(BUSY, 503, "in use by another process or operation")                                         \
     X(CONFLICT, 503, "conflicts with a concurrent change")                                         \
     X(OVERLOADED, 503, "overloaded: retry later")                                                  \

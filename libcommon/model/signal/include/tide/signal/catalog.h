@@ -117,6 +117,7 @@ struct tide_tombstone {
     /* Only for logs and traces: unless it is empty, this sorted list (item_ids.h) has the items
      * that are deleted, and there are no matchers or filters. Borrowed. */
     struct tide_slice item_ids;
+    uint64_t deletion; /* All tombstones of one request have this random id. 0: it has none. */
 };
 /* Returns whether a line satisfies all line filters. */
 bool tide_tombstone_hits_line(const struct tide_tombstone *tombstone, struct tide_slice line);

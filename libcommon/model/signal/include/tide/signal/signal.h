@@ -63,6 +63,8 @@ struct tide_apply {
     /* It comes from the WAL archive (archive_ops.h). Its items were accepted once, so no limit
      * rejects them, and nothing is derived from them again. */
     bool is_replayed;
+    /* It is replayed into a snapshot from before it, so the totals of the head lack its items. */
+    bool was_rolled_back;
     bool is_archived; /* tide_archive_ops.record will follow. The head must not depend on this. */
     /* Set after `decode`: `apply` counts what it stores for these (owners.h). NULL: the tenant has
      * no owners. */
@@ -110,6 +112,9 @@ struct tide_head_usage {
 struct tide_flush {
     uint32_t shard;
     int64_t cut_ms;
+    /* NULL, or else only its items are written, whatever the cut. They stay in the head. That is
+     * not asked of a bulk signal, whose heads are small. */
+    const struct tide_tombstone *only;
     const char *path;         /* The file in which to write each block. */
     const _Atomic bool *stop; /* If it is set, the flush ends early with TIDE_ERR_CANCELED. */
     /* Several heads are flushed at a time. Hold this while writing a large block, to bound memory.
@@ -252,6 +257,8 @@ struct tide_deletion_ops {
      * TIDE_ERR_LIMIT, TIDE_ERR_TIMEOUT, TIDE_ERR_NO_MEMORY. */
     enum tide_err (*delete_plan)(void *head, const struct tide_tombstone *tombstone,
                                  const struct tide_deletion_sink *sink);
+    /* Returns whether the head may have items that a tombstone deletes. Threads: any. */
+    bool (*has_items)(void *head, const struct tide_tombstone *tombstone);
 };
 
 /* Writes heads into checkpoints, and reads them back. */

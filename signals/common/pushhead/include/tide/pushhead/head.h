@@ -69,6 +69,8 @@ enum tide_err tide_push_head_truncate(void *head, int64_t before_ms);
 enum tide_err tide_push_head_delete_step(void *head, const struct tide_deletion *deletion);
 enum tide_err tide_push_head_delete_plan(void *head, const struct tide_tombstone *tombstone,
                                          const struct tide_deletion_sink *sink);
+/* Looks only at the times of the pushes. */
+bool tide_push_head_has_items(void *head, const struct tide_tombstone *tombstone);
 
 /* Appends a push with those items of `push` that stay in a split head, or nothing if none do. */
 typedef enum tide_err (*tide_push_cut_fn)(void *context, struct tide_slice push,
