@@ -3,7 +3,7 @@
  * histograms. Those with custom buckets are sent as classic ones in both formats. */
 #include "federate_protobuf_private.h"
 #include "metric_usage_private.h"
-#include "querier_private.h"
+#include "series_list_private.h"
 
 #include "tide/base/ascii.h"
 #include "tide/base/clock.h"
@@ -26,11 +26,20 @@
 enum escaping { UNDERSCORES, UTF8, DOTS, VALUES };
 
 struct latest {
-    struct tide_labels labels;
     int64_t ts_ms;
     double value;
     const struct tide_histogram *histogram; /* NULL: the sample is a float. */
-    struct tide_slice family;               /* The name of its metric, as it is written. */
+    /* These are set once the series are sorted. */
+    size_t rank;              /* That of its series. SIZE_MAX: another selector has it, too. */
+    struct tide_slice family; /* The name of its metric, as it is written. */
+    /* And these only while it is written. */
+    struct tide_labels labels;
+    bool may_need_quotes;
+};
+
+struct federation {
+    struct list items;         /* struct latest */
+    struct series_list series; /* Their origins are the numbers of the items. */
 };
 
 /* Returns whether the client accepts protobuf messages. Prometheus requests them only if it scrapes
@@ -164,7 +173,8 @@ static enum tide_err escape_labels(struct latest *item, enum escaping escaping,
  * must stand together. */
 static int compare_families(const struct latest *x, const struct latest *y)
 {
-    const int order = tide_slice_cmp(x->family, y->family);
+    const bool is_same = x->family.ptr == y->family.ptr && x->family.len == y->family.len;
+    const int order = is_same ? 0 : tide_slice_cmp(x->family, y->family);
 
     return order != 0 ? order : is_classic(x) - is_classic(y);
 }
@@ -174,7 +184,7 @@ static int compare(const void *a, const void *b)
     const struct latest *x = a, *y = b;
     const int order = compare_families(x, y);
 
-    return order != 0 ? order : tide_labels_cmp(x->labels, y->labels);
+    return order != 0 ? order : (x->rank > y->rank) - (x->rank < y->rank);
 }
 
 /* ---- Reading ---- */
@@ -197,45 +207,43 @@ static enum tide_err copy_histogram(struct call *call, const struct tide_histogr
     return TIDE_OK;
 }
 
-/* Adds the newest sample of series i, unless the series has ended. */
-static enum tide_err add_latest(struct list *items, struct tide_series_set *set, size_t i,
-                                const struct tide_series_samples *samples, enum escaping escaping)
+/* Adds the newest sample of series i of a batch, unless the series has ended. */
+static enum tide_err add_latest(struct federation *f, struct tide_series_set *set, size_t i,
+                                const struct tide_series_samples *samples, struct tide_arena *arena)
 {
+    struct call *call = f->items.call;
     const size_t last = samples->count - 1;
     const struct tide_histogram *histogram =
         samples->count == 0 || samples->histograms == NULL ? NULL : samples->histograms[last];
-    struct latest item = {.histogram = NULL};
+    struct latest item = {.rank = SIZE_MAX};
+    struct tide_labels labels;
     enum tide_err err;
 
     if (samples->count == 0 || (histogram == NULL ? tide_value_is_stale(samples->values[last])
-                                                  : !is_sent(items->call, histogram)))
+                                                  : !is_sent(call, histogram)))
         return TIDE_OK;
-    err = set->ops->labels(set, i, items->call->memory.arena, &item.labels);
+    err = set->ops->labels(set, i, arena, &labels);
     if (err == TIDE_ERR_NO_MEMORY)
-        return tide__call_over_memory(items->call);
-    if (err != TIDE_OK || tide_labels_get(item.labels, TIDE_SLICE(TIDE_LABEL_METRIC)).len == 0)
+        return tide__call_over_memory(call);
+    if (err != TIDE_OK || tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_METRIC)).len == 0)
         return err;
     if (histogram != NULL)
-        err = copy_histogram(items->call, histogram, &item.histogram);
+        err = copy_histogram(call, histogram, &item.histogram);
+    if (err == TIDE_OK)
+        err = tide__series_list_add_one(&f->series, labels, f->items.count);
     if (err != TIDE_OK)
         return err;
-    item.labels = tide__list_labels(items, item.labels); /* The set goes before the response. */
-    item.family = escape(tide_labels_get(item.labels, TIDE_SLICE(TIDE_LABEL_METRIC)), true,
-                         escaping, items->call->memory.arena);
-    if (items->err == TIDE_OK && item.family.ptr == NULL)
-        return tide__call_over_memory(items->call);
     item.ts_ms = samples->times_ms[last];
     item.value = samples->values[last];
-    return tide__list_add(items, &item) ? TIDE_OK : items->err;
+    return tide__list_add(&f->items, &item) ? TIDE_OK : f->items.err;
 }
 
-static enum tide_err read_set(struct list *items, struct tide_series_set *set, int64_t start_ms,
+static enum tide_err read_set(struct federation *f, struct tide_series_set *set, int64_t start_ms,
                               int64_t end_ms)
 {
-    struct tide_batch batch = {.arena = tide_arena_new(items->call->limits.memory_bytes_max),
-                               .diag = &items->call->diag,
+    struct tide_batch batch = {.arena = tide_arena_new(f->items.call->limits.memory_bytes_max),
+                               .diag = &f->items.call->diag,
                                .keeps = true};
-    const enum escaping escaping = escaping_of(items->call->x);
     enum tide_err err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (size_t at = 0; err == TIDE_OK && at < set->count; at += READ_SERIES) {
@@ -243,16 +251,16 @@ static enum tide_err read_set(struct list *items, struct tide_series_set *set, i
 
         err = set->ops->read(set, at, count, start_ms, end_ms, &batch);
         for (size_t i = 0; err == TIDE_OK && i < count; i++)
-            err = add_latest(items, set, at + i, &batch.series[i], escaping);
+            err = add_latest(f, set, at + i, &batch.series[i], batch.arena);
     }
     tide_batch_end(&batch);
     tide_arena_free(batch.arena);
     return err;
 }
 
-static enum tide_err gather(struct list *items, struct tide_select *select)
+static enum tide_err gather(struct federation *f, struct tide_select *select)
 {
-    struct call *call = items->call;
+    struct call *call = f->items.call;
     const struct tide_source *source = call->querier->options.source;
     struct tide_series_set *set;
     enum tide_err err;
@@ -265,29 +273,66 @@ static enum tide_err gather(struct list *items, struct tide_select *select)
     if (set->count > 0)
         tide__metric_usage_record(call->querier->options.usage, call->tenant, select->matchers,
                                   select->matcher_count);
-    err = read_set(items, set, select->mint_ms, select->maxt_ms);
+    err = read_set(f, set, select->mint_ms, select->maxt_ms);
     set->ops->free(set);
     return err;
 }
 
 /* Gathers the newest samples of all selections. Returns TIDE_END when that went well. */
-static enum tide_err gather_all(struct list *items)
+static enum tide_err gather_all(struct federation *f)
 {
+    struct call *call = f->items.call;
     const int64_t now_ms = tide_clock_wall_ms();
     struct selection selection;
     enum tide_err err = TIDE_OK;
     size_t at = 0;
 
-    tide__list_empty(items);
+    tide__list_empty(&f->items);
+    tide__series_list_deinit(&f->series);
     while (err == TIDE_OK) {
-        err = tide__selection_begin(items->call, &at, now_ms - items->call->bounds.lookback_ms + 1,
-                                    now_ms, true, &selection);
+        err = tide__selection_begin(call, &at, now_ms - call->bounds.lookback_ms + 1, now_ms, true,
+                                    &selection);
         if (err == TIDE_OK) {
-            err = gather(items, &selection.select);
+            err = gather(f, &selection.select);
             tide__selection_end(&selection);
         }
     }
     return err;
+}
+
+/* Orders the items by their families and labels, and keeps one for each series. */
+static enum tide_err sort_items(struct federation *f, enum escaping escaping)
+{
+    struct call *call = f->items.call;
+    struct latest *items = f->items.items;
+    struct tide_slice metric = {}, family = {};
+    size_t kept = 0;
+    enum tide_err err = tide__series_list_sort(&f->series);
+
+    for (size_t rank = 0; err == TIDE_OK && rank < f->series.count; rank++) {
+        struct latest *item = &items[tide__series_list_origin(&f->series, rank)];
+        struct tide_labels labels;
+
+        err = tide__series_list_get(&f->series, rank, &labels);
+        if (err != TIDE_OK)
+            break;
+        const struct tide_slice name = tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_METRIC));
+
+        if (!tide_slice_eq(name, metric))
+            family = escape(metric = name, true, escaping, call->memory.arena);
+        if (family.ptr == NULL)
+            err = tide__call_over_memory(call);
+        item->rank = rank;
+        item->family = family;
+    }
+    if (err != TIDE_OK)
+        return err;
+    for (size_t i = 0; i < f->items.count; i++)
+        if (items[i].rank != SIZE_MAX)
+            items[kept++] = items[i];
+    f->items.count = kept;
+    tide__list_sort(&f->items, compare, false);
+    return TIDE_OK;
 }
 
 /* ---- The text format. Its samples have escaped labels. ---- */
@@ -297,10 +342,16 @@ static bool is_metric_name(struct tide_label label)
     return tide_slice_eq(label.name, TIDE_SLICE(TIDE_LABEL_METRIC));
 }
 
-/* Writes a name and a plain suffix. */
-static void put_name(struct tide_slice name, const char *suffix, bool colons, struct tide_buf *out)
+static bool needs_quotes(const struct latest *item, struct tide_slice name, bool colons)
 {
-    if (tide_is_identifier(name, colons)) {
+    return item->may_need_quotes && !tide_is_identifier(name, colons);
+}
+
+/* Writes a name and a plain suffix. */
+static void put_name(struct tide_slice name, const char *suffix, bool is_quoted,
+                     struct tide_buf *out)
+{
+    if (!is_quoted) {
         tide_buf_slice(out, name);
         tide_buf_str(out, suffix);
     } else {
@@ -314,12 +365,12 @@ static void put_name(struct tide_slice name, const char *suffix, bool colons, st
  * none, unless it is there and empty. So there is always a label. */
 static void put_labels(const struct latest *item, const char *suffix, struct tide_buf *out)
 {
-    const bool quoted = !tide_is_identifier(item->family, true);
+    const bool quoted = needs_quotes(item, item->family, true);
     bool needs_comma = quoted, has_instance = false;
 
     if (quoted)
         tide_buf_byte(out, '{');
-    put_name(item->family, suffix, true, out);
+    put_name(item->family, suffix, quoted, out);
     if (!quoted)
         tide_buf_byte(out, '{');
     for (size_t i = 0; i < item->labels.count; i++) {
@@ -329,7 +380,7 @@ static void put_labels(const struct latest *item, const char *suffix, struct tid
             continue;
         if (needs_comma)
             tide_buf_byte(out, ',');
-        put_name(label.name, "", false, out);
+        put_name(label.name, "", needs_quotes(item, label.name, false), out);
         tide_buf_slice(out, TIDE_SLICE("=\""));
         tide_buf_escaped(out, label.value);
         tide_buf_byte(out, '"');
@@ -362,7 +413,7 @@ static void put_lines(const struct latest *before, const struct latest *item, st
 
     if (before == NULL || compare_families(before, item) != 0) {
         tide_buf_str(out, "# TYPE ");
-        put_name(item->family, "", true, out);
+        put_name(item->family, "", needs_quotes(item, item->family, true), out);
         tide_buf_str(out, is_classic(item) ? " histogram\n" : " untyped\n");
     }
     if (!is_classic(item)) {
@@ -412,24 +463,25 @@ static const char *content_type(bool families, enum escaping escaping)
     return types[escaping][families];
 }
 
-/* Sorts the samples, and sends them. */
-static void response(struct list *items)
+static void response(struct federation *f, enum escaping escaping)
 {
+    const struct list *items = &f->items;
     struct tide_http_exchange *x = items->call->x;
-    const enum escaping escaping = escaping_of(x);
     const bool families = takes_families(x);
     const struct latest *all = items->items;
     struct tide_arena *arena = tide_arena_new(0); /* For one sample at a time. */
     struct tide_buf out = {0};
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    tide__list_sort(items, compare, true);
     tide_http_begin(x, 200, content_type(families, escaping));
     for (size_t i = 0; err == TIDE_OK && i < items->count; i++) {
         struct latest item = all[i];
 
         tide_arena_reuse(arena);
-        err = escape_labels(&item, escaping, arena);
+        item.may_need_quotes = escaping == UTF8;
+        err = tide__series_list_get(&f->series, item.rank, &item.labels);
+        if (err == TIDE_OK)
+            err = escape_labels(&item, escaping, arena);
         if (err != TIDE_OK)
             break;
         if (families)
@@ -451,20 +503,25 @@ static void response(struct list *items)
 void tide__handle_federate(void *context, struct tide_http_exchange *x)
 {
     struct call call;
-    struct list items = {.call = &call, .item_bytes = sizeof(struct latest)};
+    struct federation f = {.items = {.call = &call, .item_bytes = sizeof(struct latest)},
+                           .series = {.call = &call, .memory.limits = &call.limits}};
+    const enum escaping escaping = escaping_of(x);
     enum tide_err err;
 
     if (tide__query_begin(&call, context, x) != TIDE_OK)
         return;
     do {
-        err = gather_all(&items);
+        err = gather_all(&f);
         if (err == TIDE_END && tide__call_require_complete(&call) != TIDE_OK)
             err = TIDE_ERR_UNAVAILABLE;
     } while (tide__call_retry_unless_replaying(&call, &err));
     if (err == TIDE_END)
-        response(&items);
+        err = sort_items(&f, escaping);
+    if (err == TIDE_OK)
+        response(&f, escaping);
     else
         tide__call_fail(&call, err);
-    tide__list_deinit(&items);
+    tide__list_deinit(&f.items);
+    tide__series_list_deinit(&f.series);
     tide__call_finish(&call);
 }

@@ -166,6 +166,14 @@ static enum tide_err add_all(struct series_list *list, struct tide_series_set *s
     return err;
 }
 
+enum tide_err tide__series_list_add_one(struct series_list *list, struct tide_labels labels,
+                                        size_t origin)
+{
+    const enum tide_err err = add_series(list, labels, origin);
+
+    return err == TIDE_OK ? recharge(list, 0) : err;
+}
+
 enum tide_err tide__series_list_add(struct series_list *list, struct tide_series_set *set,
                                     size_t limit)
 {

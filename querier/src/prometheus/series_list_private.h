@@ -34,6 +34,9 @@ struct series_list {
  * call; TIDE_ERR_NO_MEMORY; those of the set and of tide_query_check(). */
 TIDE_CHECK_RESULT enum tide_err tide__series_list_add(struct series_list *list,
                                                       struct tide_series_set *set, size_t limit);
+/* Adds one series, with the origin that the caller gives it. Errors: as above. */
+TIDE_CHECK_RESULT enum tide_err tide__series_list_add_one(struct series_list *list,
+                                                          struct tide_labels labels, size_t origin);
 /* Sorts the series like tide_labels_cmp(), and keeps each once. None can be added afterwards.
  * Errors: as above. */
 TIDE_CHECK_RESULT enum tide_err tide__series_list_sort(struct series_list *list);
