@@ -1,6 +1,8 @@
 #include "tombstone_index_private.h"
 
+#include "tide/base/hash.h"
 #include "tide/base/search.h"
+#include "tide/base/text.h"
 
 /* Returns the matcher whose literals are the keys of a tombstone, or NULL. Many tombstones share a
  * metric name, so that is the last choice. */
@@ -18,18 +20,16 @@ static const struct tide_matcher *key_matcher(const struct tide_tombstone *t)
     return found;
 }
 
-static int compare_labels(struct tide_label a, struct tide_label b)
+static uint64_t hash_of(struct tide_label label)
 {
-    const int order = tide_slice_cmp(a.name, b.name);
-
-    return order != 0 ? order : tide_slice_cmp(a.value, b.value);
+    return tide_hash64(label.value, label.name.len);
 }
 
 static int compare_keys(const void *a, const void *b)
 {
     const struct tide__tombstone_key *x = a, *y = b;
 
-    return compare_labels(x->label, y->label);
+    return (x->hash > y->hash) - (x->hash < y->hash);
 }
 
 enum tide_err tide__tombstone_index_init(const struct tide_tombstone *const *tombstones,
@@ -54,13 +54,17 @@ enum tide_err tide__tombstone_index_init(const struct tide_tombstone *const *tom
         if (m == NULL)
             out->keys[out->key_count++] = (struct tide__tombstone_key){.tombstone = tombstones[i]};
         for (size_t k = 0; m != NULL && k < m->literal_count; k++)
-            out->keys[out->key_count++] =
-                (struct tide__tombstone_key){{m->name, m->literals[k]}, tombstones[i]};
+            out->keys[out->key_count++] = (struct tide__tombstone_key){
+                .label = {m->name, m->literals[k]}, .tombstone = tombstones[i]};
+    }
+    for (size_t i = 0; i < out->key_count; i++) {
+        const struct tide_label label = out->keys[i].label;
+
+        out->keys[i].hash = hash_of(label);
+        if (!tide_slices_contain(out->names, out->name_count, label.name))
+            out->names[out->name_count++] = label.name;
     }
     tide_sort(out->keys, out->key_count, sizeof(*out->keys), compare_keys);
-    for (size_t i = 0; i < out->key_count; i++)
-        if (i == 0 || !tide_slice_eq(out->keys[i].label.name, out->keys[i - 1].label.name))
-            out->names[out->name_count++] = out->keys[i].label.name;
     return TIDE_OK;
 }
 
@@ -69,9 +73,12 @@ const struct tide_tombstone **tide__tombstone_index_find(const struct tide__tomb
                                                          const struct tide_tombstone **out)
 {
     size_t at = 0, high = index->key_count;
+    const uint64_t hash = hash_of(label);
 
-    TIDE_SEARCH(at, high, mid, compare_labels(index->keys[mid].label, label) < 0);
-    for (; at < index->key_count && compare_labels(index->keys[at].label, label) == 0; at++)
-        *out++ = index->keys[at].tombstone;
+    TIDE_SEARCH(at, high, mid, index->keys[mid].hash < hash);
+    for (; at < index->key_count && index->keys[at].hash == hash; at++)
+        if (tide_slice_eq(index->keys[at].label.name, label.name) &&
+            tide_slice_eq(index->keys[at].label.value, label.value))
+            *out++ = index->keys[at].tombstone;
     return out;
 }

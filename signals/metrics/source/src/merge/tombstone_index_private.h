@@ -9,11 +9,12 @@
 /* A tombstone matches only series with the label of one of its keys. */
 struct tide__tombstone_key {
     struct tide_label label; /* Empty: it may match any series. */
+    uint64_t hash;
     const struct tide_tombstone *tombstone;
 };
 
 struct tide__tombstone_index {
-    struct tide__tombstone_key *keys; /* Sorted by label. */
+    struct tide__tombstone_key *keys; /* Sorted by the hash of their label. */
     size_t key_count;
     struct tide_slice *names; /* The distinct names of their labels. */
     size_t name_count;
