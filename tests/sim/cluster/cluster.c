@@ -370,6 +370,19 @@ const json_t *cluster_status(void)
     return cluster_get("operator", "/api/v1/status/cluster");
 }
 
+static bool are_fences_expected;
+
+void cluster_expect_fences(bool expects)
+{
+    are_fences_expected = expects;
+}
+
+static bool is_expected_fence(const struct sim_machine *machine, const struct response *response)
+{
+    return (are_fences_expected || machine->network == NETWORK_CLONE) &&
+           strstr(response->text, "is not ready: it is fenced") != NULL;
+}
+
 static void await_success(struct sim_machine *machine, const char *method, const char *path)
 {
     const struct request request = {.tenant = "operator", .method = method, .path = path};
@@ -378,7 +391,7 @@ static void await_success(struct sim_machine *machine, const char *method, const
         const struct response response = cluster_request(machine, &request, RECOVERY_US_MAX);
 
         json_decref(response.json);
-        if (response.status / 100 == 2)
+        if (response.status / 100 == 2 || is_expected_fence(machine, &response))
             return;
         if (sim_now() > deadline_us)
             sim_fail("%s of %s does not succeed: %s", path, machine->name, response.text);

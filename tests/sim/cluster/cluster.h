@@ -97,6 +97,8 @@ bool cluster_has_alarm(const char *name);
 /* Returns whether an ingester leads a shard or the control group, or there is no status. */
 bool cluster_may_lead(const struct sim_machine *machine);
 void cluster_await_ready(struct sim_machine *machine);
+/* Until its takeover, an installation may be fenced instead of ready. A clone always may. */
+void cluster_expect_fences(bool expects);
 void cluster_await_stable(void);
 
 #endif

@@ -183,6 +183,8 @@ static void await_adoption(void)
         cluster_post("/api/v1/admin/tsdb/delete_series?match[]=m&dry_run=true");
     }
     stores_flush();
+    cluster_expect_fences(false);
+    cluster_await_stable();
     queries_expect_results(true);
     requests_expect_service(true);
 }
@@ -221,6 +223,7 @@ void disasters_roll_back(void)
     model_roll_back(snapshot_us, archived_us, !stores_have_hot_bucket());
     if (!stores_have_hot_bucket())
         model_forget_restorable();
+    cluster_expect_fences(true);
     start_all();
     if (sim_one_in(3))
         faults_fast_forward(SIM_HOUR);
@@ -330,6 +333,7 @@ static void run_exact_clone_first(void)
     start_clones(snapshots);
     await_later_manifest();
     empty_clone(false);
+    cluster_expect_fences(true);
     start_all();
     invariants_expect_writer(INVARIANTS_ANY_WRITER);
     cluster_change_setting(next_takeover());
