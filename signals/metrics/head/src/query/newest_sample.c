@@ -1,5 +1,5 @@
-/* Finds the newest value of a series, which is the running sum if the series is made of changes.
- * This happens for each change, so it reads only the state for appending, never older samples. */
+/* Finds the newest value of a series. It reads only the state for appending, never older samples.
+ */
 #include "head_private.h"
 
 /* Restores the newest histogram from the state for appending the next one: see
