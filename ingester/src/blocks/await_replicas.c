@@ -33,11 +33,11 @@ static int64_t find_awaited(struct shard_state *state, int64_t since_ms)
     return awaited_ms;
 }
 
-int64_t tide__await_replicas(struct tide_shard *shard, const _Atomic bool *stop)
+int64_t tide__await_replicas(struct tide_shard *shard, int64_t requested_ms,
+                             const _Atomic bool *stop)
 {
     _Atomic int64_t *away_before_ms = &shard->ingester->blocks->away_before_ms;
     struct shard_state *state = tide__shard_state(shard);
-    const int64_t requested_ms = tide_clock_wall_ms();
     int64_t progress_ms = tide_clock_mono_ms(), last_ms = INT64_MIN, since_ms;
     int64_t skipped_ms = OVERDUE_MS / 2;
 
@@ -49,7 +49,7 @@ int64_t tide__await_replicas(struct tide_shard *shard, const _Atomic bool *stop)
             break;
         since_ms = tide_max_i64(since_ms, atomic_load(away_before_ms));
         awaited_ms = find_awaited(state, since_ms);
-        if (awaited_ms > requested_ms || atomic_load(stop) || !tide__shard_proposes(shard))
+        if (awaited_ms >= requested_ms || atomic_load(stop) || !tide__shard_proposes(shard))
             break;
         if (awaited_ms != last_ms) {
             last_ms = awaited_ms;

@@ -31,6 +31,10 @@ TIDE_CHECK_RESULT enum tide_err tide__flush_before_deletion(struct tide_ingester
                                                             uint32_t id,
                                                             const struct tide_tombstone *t,
                                                             struct tide_diag *diag);
+/* Does tide_ingester_flush() for a request of an earlier time. It waits only for the scrapes that
+ * were due then, so the waits of several shards for a replica that lags do not add up. */
+TIDE_CHECK_RESULT enum tide_err tide__flush_requested(struct tide_ingester *ingester, uint32_t id,
+                                                      int64_t requested_ms, struct tide_diag *diag);
 /* Waits as a requested flush does for HA replicas that are behind, if this node leads the shard. */
 void tide__flush_await_replicas(struct tide_ingester *ingester, uint32_t id);
 

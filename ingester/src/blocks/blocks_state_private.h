@@ -253,6 +253,7 @@ int64_t tide__tiering_step(struct tiering *tiering);
 
 /* Waits until the preferred HA replicas have delivered the scrapes that were due at the call, or
  * are away. Returns flush_job.awaits_since_ms for a flush that follows. */
-int64_t tide__await_replicas(struct tide_shard *shard, const _Atomic bool *stop);
+int64_t tide__await_replicas(struct tide_shard *shard, int64_t requested_ms,
+                             const _Atomic bool *stop);
 
 #endif

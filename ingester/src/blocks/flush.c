@@ -642,12 +642,12 @@ void tide__flush_await_replicas(struct tide_ingester *ingester, uint32_t id)
 
     if (use_led(ingester, id, &shard, NULL) != TIDE_OK)
         return;
-    (void)tide__await_replicas(shard, &ingester->blocks->flusher->stop);
+    (void)tide__await_replicas(shard, tide_clock_wall_ms(), &ingester->blocks->flusher->stop);
     tide__shard_release(shard);
 }
 
-enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
-                                  struct tide_diag *diag)
+enum tide_err tide__flush_requested(struct tide_ingester *ingester, uint32_t id,
+                                    int64_t requested_ms, struct tide_diag *diag)
 {
     struct tide_shard *shard;
     struct shard_state *state;
@@ -658,7 +658,8 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
         return err;
     err = await_all_items(ingester, id, diag);
     awaits_since_ms =
-        err == TIDE_OK ? tide__await_replicas(shard, &ingester->blocks->flusher->stop) : 0;
+        err == TIDE_OK ? tide__await_replicas(shard, requested_ms, &ingester->blocks->flusher->stop)
+                       : 0;
     pthread_rwlock_rdlock(&ingester->blocks->flusher->lock);
     pthread_mutex_lock(&ingester->blocks->flusher->requests[id % REQUESTS_MAX]);
     state = tide__shard_state(shard);
@@ -685,6 +686,12 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
         err = tide__history_sync(ingester, TIER_HOT, id, diag);
     tide__history_sweep_soon(ingester);
     return err;
+}
+
+enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
+                                  struct tide_diag *diag)
+{
+    return tide__flush_requested(ingester, id, tide_clock_wall_ms(), diag);
 }
 
 /* Returns whether a deletion would take items from a head, and the shard can keep them. A deletion

@@ -2,6 +2,8 @@
  * tide/shardrpc/request_table.h which handler it has. */
 #include "shard_requests_private.h"
 
+#include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/ingester/kv.h"
 #include "tide/ingester/quotas.h"
 #include "tide/proto/proto.h"
@@ -30,7 +32,10 @@ static enum tide_err handle_digest(struct request_call *call)
 
 static enum tide_err handle_flush(struct request_call *call)
 {
-    return tide_ingester_flush(call->ingester, call->request->shard, call->diag);
+    const int64_t age_ms = (int64_t)tide_min_u64(call->request->age_ms, INT32_MAX);
+
+    return tide__flush_requested(call->ingester, call->request->shard,
+                                 tide_clock_wall_ms() - age_ms, call->diag);
 }
 
 static enum tide_err handle_evict(struct request_call *call)

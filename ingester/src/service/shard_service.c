@@ -24,6 +24,7 @@
  * one. */
 #define QUEUE_MAX 256
 #define THREADS 4
+#define FLUSH_THREADS_MAX 32u
 /* A compactor that has sent no request for this long is gone. It needs less time to visit all
  * shards. */
 #define COMPACTOR_MS 300000
@@ -52,6 +53,7 @@ struct tide_shard_service {
     struct compactor compactors[COMPACTORS_MAX];
     struct waiting queue[QUEUE_MAX];
     uint32_t count;
+    uint32_t flushes, flush_threads; /* Those that run, and the threads that were added for them. */
 };
 
 static uint64_t weight(uint64_t compactor, uint32_t shard)
@@ -172,6 +174,22 @@ static void audit(const struct tide_rpc_call *call, const Shard__Request *reques
              tide_err_name(err));
 }
 
+/* A flush may wait a minute for an HA replica, and rules and quotas must not wait with it. So each
+ * one that runs has a thread of its own. */
+static void count_flushes(struct tide_shard_service *service, int change)
+{
+    bool needs_thread;
+
+    pthread_mutex_lock(&service->lock);
+    service->flushes += (uint32_t)change;
+    needs_thread =
+        service->flushes > service->flush_threads && service->flush_threads < FLUSH_THREADS_MAX;
+    service->flush_threads += needs_thread;
+    pthread_mutex_unlock(&service->lock);
+    if (needs_thread)
+        (void)!tide_worker_add_thread(service->worker); /* Without it, the others only wait. */
+}
+
 static enum tide_err serve(struct tide_shard_service *service, const struct tide_rpc_call *call,
                            struct tide_slice bytes, struct tide_buf *response,
                            struct tide_diag *diag)
@@ -182,7 +200,14 @@ static enum tide_err serve(struct tide_shard_service *service, const struct tide
         tide_proto_read_new(&shard__request__descriptor, bytes, &arena, &err);
 
     if (request != NULL) {
+        const bool flushes = request->ask == SHARD__REQUEST__METHOD__FLUSH ||
+                             request->ask == SHARD__REQUEST__METHOD__DRAIN;
+
+        if (flushes)
+            count_flushes(service, 1);
         err = serve_request(service, call, request, response, diag);
+        if (flushes)
+            count_flushes(service, -1);
         audit(call, request, err);
     }
     tide_arena_free(arena);

@@ -16,8 +16,8 @@
  * one. */
 #define MERGE_POLL_MS 20
 #define MERGE_POLL_MS_MAX 500
-/* Most shards that are flushed at a time. An ingester has four threads for such requests, and needs
- * one for others. */
+/* Most shards that are flushed at a time. An ingester runs four flushes at once, and a deletion may
+ * need one. */
 #define FLUSHES_MAX 3u
 
 struct tide_admin {

@@ -21,6 +21,7 @@ struct broadcast {
     const struct tide_shard_client *client;
     const Shard__Request *request;
     const struct tide_all_shards_options *options;
+    int64_t begun_ms; /* By tide_clock_mono_ms(). */
 
     pthread_mutex_t lock; /* Guards the rest. No other lock is taken under it. */
     uint32_t next;        /* The shard that is called next. */
@@ -73,6 +74,7 @@ static bool call_shards(void *context, size_t thread)
         enum tide_err err;
 
         request.shard = broadcast->next++;
+        request.age_ms = (uint64_t)(tide_clock_mono_ms() - broadcast->begun_ms);
         pthread_mutex_unlock(&broadcast->lock);
         err = call_shard(broadcast, &request, &count, &diag);
         pthread_mutex_lock(&broadcast->lock);
@@ -97,6 +99,7 @@ enum tide_err tide_shard_call_all(const struct tide_shard_client *client,
     struct broadcast broadcast = {.client = client,
                                   .request = request,
                                   .options = options,
+                                  .begun_ms = tide_clock_mono_ms(),
                                   .count = tide_shard_client_count(client),
                                   .failed = UINT32_MAX};
 

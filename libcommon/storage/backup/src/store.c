@@ -97,8 +97,9 @@ static void add_incarnation(uint64_t *incarnations, size_t count, struct tide_bu
 
 /* Afterwards the routing has all shards that had been split from this one. */
 static enum tide_err list_shard(const struct store *store,
-                                const struct tide_backup_listing *listing, uint32_t shard,
-                                struct tide_buf *out, uint64_t *incarnation, struct tide_diag *diag)
+                                const struct tide_backup_listing *listing, int64_t begun_ms,
+                                uint32_t shard, struct tide_buf *out, uint64_t *incarnation,
+                                struct tide_diag *diag)
 {
     struct filter filter = {listing->tenant, tide_catalog_encoder(out)};
     const struct tide_catalog_sink sink = {&filter, filter_block, filter_tombstone};
@@ -110,6 +111,7 @@ static enum tide_err list_shard(const struct store *store,
 
     shard__request__init(&request);
     request.shard = shard;
+    request.age_ms = (uint64_t)(tide_clock_mono_ms() - begun_ms);
     request.ask = SHARD__REQUEST__METHOD__FLUSH;
     if (err == TIDE_OK && listing->flushes)
         err = tide_shard_call(store->options.client, &request, deadline_ms, NULL, NULL, diag);
@@ -135,6 +137,7 @@ static enum tide_err list_shards(const struct store *store,
                                  struct tide_routing routing, struct tide_buf *out,
                                  struct tide_diag *diag)
 {
+    const int64_t begun_ms = tide_clock_mono_ms();
     uint64_t *incarnations;
     enum tide_err err = TIDE_OK;
 
@@ -148,7 +151,7 @@ static enum tide_err list_shards(const struct store *store,
             continue;
         err = listing->is_canceled != NULL && listing->is_canceled(listing->context)
                   ? TIDE_ERR_CANCELED
-                  : list_shard(store, listing, i, out, &incarnations[i], diag);
+                  : list_shard(store, listing, begun_ms, i, out, &incarnations[i], diag);
     }
     if (listing->shard == TIDE_BACKUP_ALL_SHARDS)
         add_incarnation(incarnations, routing.shard_count, out);
