@@ -7,6 +7,8 @@
 #include "tide/base/waiter.h"
 #include "tide/object/migration.h"
 
+#include <stdio.h>
+
 /* Their pages are marked as used this often, so that queries of old data do not evict them. */
 #define ROUND_MS 60000
 #define RETRY_MS 5000
@@ -14,7 +16,7 @@
 #define GATHER_MS 100
 
 struct recent_block {
-    struct tide_map_node node; /* By its name, with a NUL. */
+    struct tide_map_node node; /* By its name. */
     uint64_t bytes;
     /* It has been in the cache. If a full disk evicts it, fetching it again would never end. */
     bool is_fetched;
@@ -37,13 +39,12 @@ static void search_shard(void *context, const struct shard_state *state)
 
     for (size_t i = 0; i < state->blocks.count; i++) {
         const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
-        const struct tide_slice key = {entry->name.ptr, entry->name.len + 1};
         struct recent_block *block;
 
         if (entry->signal != search->signal || entry->bytes > search->room_bytes ||
-            !tide__block_is_recent(entry) || tide_map_get(&search->found, key) != NULL)
+            !tide__block_is_recent(entry) || tide_map_get(&search->found, entry->name) != NULL)
             continue;
-        block = tide_map_add(&search->found, key, sizeof(*block));
+        block = tide_map_add(&search->found, entry->name, sizeof(*block));
         if (block == NULL)
             return; /* The next round finds it. */
         block->bytes = entry->bytes;
@@ -97,8 +98,11 @@ static int64_t turn(void *context)
     TIDE_MAP_EACH (struct recent_block, block, &found) {
         const struct recent_block *before = tide_map_get(&recent->blocks, block->node.key);
         const bool was_fetched = before != NULL && before->is_fetched;
+        struct tide_block_name name;
+
+        snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block->node.key));
         const enum tide_err err =
-            tide_objects_keep(objects, (const char *)block->node.key.ptr, block->bytes,
+            tide_objects_keep(objects, name.text, block->bytes,
                               was_fetched ? TIDE_KEEP_FROM_NOWHERE : TIDE_KEEP_FROM_STORE, NULL);
 
         /* No retry helps with a block that is missing or damaged. */
