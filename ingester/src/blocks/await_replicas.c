@@ -57,10 +57,10 @@ int64_t tide__await_replicas(struct tide_shard *shard, int64_t requested_ms,
         } else if (tide_clock_mono_ms() - progress_ms >= STALL_MS &&
                    tide_clock_wall_ms() - awaited_ms >= OVERDUE_MS) {
             /* Its other series, also in other shards, have stopped at about the same time. If they
-             * have not, doubling bounds the number of waits. */
+             * have not, growing steps bound the number of waits to three. */
             TIDE_CODE_PROBE("flush: an HA replica that it waits for is away");
             atomic_store(away_before_ms, tide_min_i64(awaited_ms + skipped_ms, requested_ms));
-            skipped_ms = tide_min_i64(2 * skipped_ms, INT32_MAX);
+            skipped_ms = tide_min_i64(4 * skipped_ms, INT32_MAX);
             continue;
         }
         TIDE_CODE_PROBE("flush: it waits for an HA replica");
