@@ -698,11 +698,9 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
  * is the remedy for a catalog that is nearly full, so it must not need room there. */
 static bool needs_flush(struct tide_shard *shard, const struct tide_tombstone *t)
 {
-    struct tide_objects *objects = shard->ingester->options.objects;
     struct shard_state *state = tide__shard_state(shard);
     struct head *head = tide__state_head_use(state, t->signal, t->tenant);
-    bool needs = head != NULL && objects != NULL && tide_objects_is_configured(objects) &&
-                 tide__state_head_usage(head).items > 0 &&
+    bool needs = head != NULL && tide__state_head_usage(head).items > 0 &&
                  tide__state_summary(state).block_count < (size_t)TIDE__BLOCKS_MAX / 4 * 3;
 
     needs = needs && head->signal->deletions->has_items(head->data, t);
@@ -716,10 +714,10 @@ enum tide_err tide__flush_before_deletion(struct tide_ingester *ingester, uint32
 {
     struct flush_job job = {.signal = tide__signal(ingester, t->signal), .deletion = t};
     struct tide_diag why = {{0}};
-    enum tide_err err = use_led(ingester, id, &job.shard, diag);
+    enum tide_err err = use_led(ingester, id, &job.shard, &why);
 
-    if (err != TIDE_OK)
-        return err;
+    if (err != TIDE_OK) /* Without a store, there is nothing to undelete from. */
+        return err == TIDE_ERR_UNSUPPORTED ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
     if (needs_flush(job.shard, t)) {
         struct flusher *flusher = ingester->blocks->flusher;
 
