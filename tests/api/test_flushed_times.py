@@ -163,6 +163,7 @@ class Pairs(Case):
     def test_a_backup_waits_for_the_preferred_replica(self):
         self.start()
         preferred, other = self.preferred_first()
+        probes = self.tide.block_stats()["samples"]
         now = int(time.time())
         scrapes = range(now - 240, now + 1, 30)
         self.scrape(preferred, scrapes[:4])
@@ -173,7 +174,7 @@ class Pairs(Case):
             self.scrape(preferred, scrapes[4:])
             self.assertEqual(backup.result().status, 200)
         self.assertEqual(self.times(), list(scrapes))
-        self.assertEqual(self.tide.block_stats()["samples"], len(scrapes))
+        self.assertEqual(self.tide.block_stats()["samples"], probes + len(scrapes))
 
     def test_the_present_rate_does_not_dip_when_a_replica_stops(self):
         self.start()

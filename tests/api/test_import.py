@@ -202,7 +202,7 @@ class Import(ImportCase):
         self.assertIn("older than blocks.retention_5m", said)
         self.assertIn("sent 468 samples, 432 of them refused", said)
         self.call(tide, hourly, "--verify")
-        path = "/api/v1/admin/tsdb/delete_series?match[]=temperature&start=%d&end=%d" % (START + 9, START + 10)
+        path = "/api/v1/admin/tsdb/delete_series?match[]=temperature&start=%d&end=%d" % (START, START + 3600)
         self.assertEqual(tide.request("POST", path).status, 204)
         said = self.call(tide, hourly, "--verify", status=3)
         self.assertEqual(

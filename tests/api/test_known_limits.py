@@ -2,9 +2,7 @@
 import re
 import time
 import unittest
-import urllib.parse
 
-import logs
 import traces
 from tidemark import Tidemark, v1_metadata, v1_series
 
@@ -69,14 +67,6 @@ class Warnings(unittest.TestCase):
         for tenant, late_s in ("delayed", 60), ("skewed", -30), ("late", 600), ("ahead", -300):
             traces.store(self.tide, [traces.Span(1, 1, time.time_ns() - late_s * 10**9)], tenant=tenant)
         self.assertEqual(set(self.warned_tenants("count them at their arrival")), {"late", "ahead"})
-
-    def test_a_deletion_of_many_lines_by_a_regular_expression(self):
-        self.start()
-        for tenant, count in ("few", 10), ("many", 100001):
-            entries = [(NOW_MS * 10**6 - n, "x") for n in range(count)]
-            self.assertEqual(logs.push(self.tide, [({"app": "shop"}, entries)], tenant).status, 204)
-            self.post("/loki/api/v1/delete?start=1&query=" + urllib.parse.quote('{app=~"s[a-z]+p"}'), tenant)
-        self.assertEqual(set(self.warned_tenants("by a regular expression")), {"many"})
 
     def test_exemplars_that_miss_their_flush(self):
         self.start("limits: {max_global_exemplars_per_user: 10}\n")

@@ -19,7 +19,7 @@ from moving import hours_pass
 from noise import write_noise
 from tidemark import Tidemark, block_paths
 from tiers import ALL, COUNT, DAY_MS, NOW_MS, OLD_MS, admin, await_cold, counts, flush, names, purge, write
-from waiting import TIMEOUT_S, wait_until
+from waiting import TIMEOUT_S, eventually, wait_until
 
 ONE_SHARD = "shards: 1\nself_scrape: {interval: 0s}\n"
 DOWNSAMPLE = "blocks: {downsample: true}\n"
@@ -104,7 +104,9 @@ class Tiering(unittest.TestCase):
         tide.await_idle()
         self.assertEqual(names(cold), first)
         purge(tide)
-        self.assertEqual(len(first - names(cold)), 1)
+        # It moves the successors of all signals there, so their sources go, too.
+        eventually(lambda: (tide.await_idle(), self.assertEqual(first & names(cold), set())))
+        self.assertEqual(counts(tide), (0, COUNT, COUNT))
 
     def test_the_cold_sources_of_a_lost_block_take_its_place(self):
         cold = self.folder()

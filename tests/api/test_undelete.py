@@ -4,6 +4,7 @@ import tempfile
 import unittest
 import urllib.parse
 
+import logs
 import tiers
 from history import TENANT, command, take_over
 from tidemark import Tidemark, v1_series
@@ -70,6 +71,20 @@ class Undelete(unittest.TestCase):
         for deletion in deletions:
             self.undelete(deletion)
         self.assert_counts(ALL)
+
+    def test_many_lines_come_back_that_a_regular_expression_has_deleted(self):
+        def count():
+            reply = self.node.get(
+                "/loki/api/v1/query", "a", query='sum(count_over_time({app="shop"}[1m]))', time=NOW_MS // 1000
+            )
+            return [series["value"][1] for series in reply.json()["data"]["result"]]
+
+        entries = [(NOW_MS * 10**6 - n, "x") for n in range(100001)]
+        self.assertEqual(logs.push(self.node, [({"app": "shop"}, entries)], "a").status, 204)
+        deletion = self.delete(LINES, query='{app=~"s[a-z]+p"}')
+        self.assertEqual(count(), [])
+        self.undelete(deletion)
+        self.assertEqual(count(), ["100001"])
 
     def test_other_deletions_stay_in_force(self):
         self.fill()
