@@ -694,19 +694,37 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
     return tide__flush_requested(ingester, id, tide_clock_wall_ms(), diag);
 }
 
-/* Returns whether a deletion would take items from a head, and the shard can keep them. A deletion
- * is the remedy for a catalog that is nearly full, so it must not need room there. */
-static bool needs_flush(struct tide_shard *shard, const struct tide_tombstone *t)
+static bool takes_from_head(struct shard_state *state, const struct tide_tombstone *t)
 {
-    struct shard_state *state = tide__shard_state(shard);
     struct head *head = tide__state_head_use(state, t->signal, t->tenant);
-    bool needs = head != NULL && tide__state_head_usage(head).items > 0 &&
-                 tide__state_summary(state).block_count < (size_t)TIDE__BLOCKS_MAX / 4 * 3;
+    const bool takes = head != NULL && tide__state_head_usage(head).items > 0 &&
+                       head->signal->deletions->has_items(head->data, t);
 
-    needs = needs && head->signal->deletions->has_items(head->data, t);
     tide__state_head_unref(head);
-    tide__state_unref(state);
-    return needs;
+    return takes;
+}
+
+/* Errors: TIDE_END, the shard cannot keep the items; those of flush_shard(). */
+static enum tide_err keep_deleted(struct flush_job job, struct shard_state *state,
+                                  struct tide_diag *diag)
+{
+    struct flusher *flusher = job.shard->ingester->blocks->flusher;
+    enum tide_err err;
+
+    /* A deletion is the remedy for a catalog that is nearly full, so it must not need room there.
+     * Before format level 10, the copy would make the shard refuse all earlier points that replace
+     * others. */
+    if (tide__state_summary(state).block_count >= (size_t)TIDE__BLOCKS_MAX / 4 * 3 ||
+        (tide__flush_only_copies(&job) && tide_format() < TIDE_FORMAT_0_5))
+        return TIDE_END;
+    job.cut_ms = tide__flush_only_copies(&job) ? EARLIEST_CUT_MS : INT64_MAX;
+    pthread_rwlock_rdlock(&flusher->lock);
+    pthread_mutex_lock(&flusher->requests[job.shard->id % REQUESTS_MAX]);
+    err = flush_shard(flusher, job, diag);
+    pthread_mutex_unlock(&flusher->requests[job.shard->id % REQUESTS_MAX]);
+    pthread_rwlock_unlock(&flusher->lock);
+    /* A full disk keeps nothing for an undelete anyway, and the deletion may be its remedy. */
+    return err == TIDE_ERR_DISK_FULL ? TIDE_END : err;
 }
 
 enum tide_err tide__flush_before_deletion(struct tide_ingester *ingester, uint32_t id,
@@ -718,19 +736,17 @@ enum tide_err tide__flush_before_deletion(struct tide_ingester *ingester, uint32
 
     if (err != TIDE_OK) /* Without a store, there is nothing to undelete from. */
         return err == TIDE_ERR_UNSUPPORTED ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
-    if (needs_flush(job.shard, t)) {
-        struct flusher *flusher = ingester->blocks->flusher;
+    struct shard_state *state = tide__shard_state(job.shard);
 
-        job.cut_ms = tide__flush_only_copies(&job) ? EARLIEST_CUT_MS : INT64_MAX;
-        pthread_rwlock_rdlock(&flusher->lock);
-        pthread_mutex_lock(&flusher->requests[id % REQUESTS_MAX]);
-        err = flush_shard(flusher, job, &why);
-        pthread_mutex_unlock(&flusher->requests[id % REQUESTS_MAX]);
-        pthread_rwlock_unlock(&flusher->lock);
-    }
+    if (takes_from_head(state, t))
+        err = keep_deleted(job, state, &why);
+    tide__state_unref(state);
     tide__shard_release(job.shard);
-    /* A full disk keeps nothing for an undelete anyway, and the deletion may be its remedy. */
-    if (err == TIDE_OK || err == TIDE_ERR_DISK_FULL)
+    if (err == TIDE_END)
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "a deletion takes unflushed data that no undelete can bring back",
+                 "tenant=%.*s shard=%u", TIDE_SLICE_ARGS(t->tenant), id);
+    if (err == TIDE_OK || err == TIDE_END)
         return TIDE_OK;
     return tide_diag_err(diag,
                          err == TIDE_ERR_FENCED || err == TIDE_ERR_NOT_LEADER ||

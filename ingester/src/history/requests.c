@@ -219,6 +219,9 @@ static enum tide_err try_edit(struct attempt *attempt, uint32_t shard,
         err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK)
         err = change(attempt);
+    /* A deletion that could make no copy has taken items that the archive still has. */
+    entry.purges_archive =
+        attempt->result.tombstones > 0 && tide__archive_tier(attempt->ingester) == TIER_HOT;
     if (err == TIDE_OK && !attempt->request->is_dry_run &&
         attempt->result.blocks + attempt->result.tombstones > 0)
         err = tide__history_edit(attempt->ingester, shard, &before, &after, entry);

@@ -174,8 +174,8 @@ static void audit(const struct tide_rpc_call *call, const Shard__Request *reques
              tide_err_name(err));
 }
 
-/* A flush may wait a minute for an HA replica, and rules and quotas must not wait with it. So each
- * one that runs has a thread of its own. */
+/* A flush may wait a minute for an HA replica or a store, and rules and quotas must not wait with
+ * it. So each one that runs has a thread of its own. */
 static void count_flushes(struct tide_shard_service *service, int change)
 {
     bool needs_thread;
@@ -201,7 +201,8 @@ static enum tide_err serve(struct tide_shard_service *service, const struct tide
 
     if (request != NULL) {
         const bool flushes = request->ask == SHARD__REQUEST__METHOD__FLUSH ||
-                             request->ask == SHARD__REQUEST__METHOD__DRAIN;
+                             request->ask == SHARD__REQUEST__METHOD__DRAIN ||
+                             request->ask == SHARD__REQUEST__METHOD__DELETE;
 
         if (flushes)
             count_flushes(service, 1);

@@ -76,12 +76,15 @@ enum tide_err tide_push_head_decode(void *context, struct tide_apply *apply)
 }
 
 bool tide_push_head_is_retry(const void *applier, const struct tide_push_head *head,
-                             struct tide_slice push)
+                             const struct tide_apply *apply)
 {
     const struct tide_push_header *header = &((const struct applier *)applier)->push;
+    const struct tide_slice push = apply->push;
+    /* A replay begins again with each leader, so it may repeat any push. */
+    const size_t back_max = apply->was_rolled_back ? SIZE_MAX : RECENT_RECORDS;
 
     /* No lock: only the applier changes the list. */
-    for (size_t back = 1; back <= head->count && back <= RECENT_RECORDS; back++) {
+    for (size_t back = 1; back <= head->count && back <= back_max; back++) {
         const struct tide_push_record *record = head->records[head->count - back];
 
         if (record->items == header->items && record->min_ns == header->min_ns &&

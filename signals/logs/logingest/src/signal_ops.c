@@ -224,7 +224,7 @@ static enum tide_err apply_push(void *applier, void *head, struct tide_apply *ap
 {
     enum tide_err err = TIDE_OK;
 
-    if (apply->owners != NULL && !tide_push_head_is_retry(applier, head, apply->push))
+    if (apply->owners != NULL && !tide_push_head_is_retry(applier, head, apply))
         err = count_for_owners(apply->owners, apply->push);
     return err == TIDE_OK ? tide_push_head_apply(applier, head, apply) : err;
 }

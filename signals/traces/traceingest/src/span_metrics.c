@@ -102,10 +102,10 @@ enum tide_err tide__trace_apply(void *context, void *to, struct tide_apply *appl
                                        tide_ingester_identity_seed(applier->traces->ingester));
     /* Its spans were counted when it was first applied, unless that was rolled back. */
     if (apply->is_replayed &&
-        (!apply->was_rolled_back || tide_push_head_is_retry(applier->pushes, to, apply->push)))
+        (!apply->was_rolled_back || tide_push_head_is_retry(applier->pushes, to, apply)))
         return tide_push_head_apply(applier->pushes, head, apply);
     if (owners != NULL &&
-        (apply->is_replayed || tide_push_head_is_retry(applier->pushes, to, apply->push)))
+        (apply->is_replayed || tide_push_head_is_retry(applier->pushes, to, apply)))
         owners = NULL;
     err = tide_traces_push_read(apply->push, &push, NULL);
     if (err == TIDE_OK && (push.span_metrics.interval_ms > 0 || owners != NULL))

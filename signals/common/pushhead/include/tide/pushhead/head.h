@@ -51,10 +51,10 @@ uint64_t tide_push_heads_bulk_bytes(void *context);
 enum tide_err tide_push_head_applier_new(void *context, struct tide_shard *shard, void **applier);
 enum tide_err tide_push_head_decode(void *applier, struct tide_apply *apply);
 enum tide_err tide_push_head_apply(void *applier, void *head, struct tide_apply *apply);
-/* Returns whether the decoded push is a retry of one of the last ones in the head. All replicas get
- * the same answer. Call it before the push is applied. */
+/* Returns whether the decoded push is a retry of one of the last ones in the head, or after a
+ * rollback of any. All replicas get the same answer. Call it before the push is applied. */
 bool tide_push_head_is_retry(const void *applier, const struct tide_push_head *head,
-                             struct tide_slice push);
+                             const struct tide_apply *apply);
 
 /* ---- Size, retention and deletion ---- */
 
