@@ -61,7 +61,7 @@ const claimsOf = (page) =>
       const { data, parentElement } = texts.currentNode;
       const isClaim =
         getComputedStyle(parentElement).color === green ||
-        /^(No |None|There are no|The store is empty|0 )|no requests/.test(data);
+        /^(No |None|There are no|The store is empty|0 (?!ms))|no requests/.test(data);
       if (isClaim && data.trim() && parentElement.checkVisibility({ visibilityProperty: true })) claims.push(data);
     }
     return claims;
