@@ -391,7 +391,9 @@ class Downsample(unittest.TestCase):
 
         # Deleted samples are invisible after the response, and also after they are erased with their whole rows.
         at, query = self.end - 5 * DAY, "count_over_time(c{i='1'}[1h])"
-        self.post(tide, "tsdb/delete_series?match[]=c{i='1'}&start=%d&end=%d" % (at / 1000 + 7000, at / 1000 + 7300))
+        self.post(
+            tide, "tsdb/delete_series?match[]=c{i='1'}&start=%d.001&end=%d" % (at / 1000 + 6900, at / 1000 + 7500)
+        )
         for _ in range(2):
             left = self.range(tide, query, start=at, end=at + DAY)[0]
             self.assertEqual([float(v) for v in left.values()], [60, 60, 55, 55] + [60] * 21)

@@ -8,6 +8,7 @@ void tide__block_list_deinit(struct tide__block_list *list)
 {
     for (size_t i = 0; i < list->tombstone_count; i++)
         tide_tombstone_release(&list->tombstones[i]);
+    tide_map_clear(&list->stand_ins, tide_mem_free);
     tide_mem_free(list->blocks);
     tide_mem_free(list->tombstones);
     tide_arena_free(list->arena);

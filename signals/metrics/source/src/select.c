@@ -84,6 +84,7 @@ enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
         out->max_ms = tide_downsample_interval_end(entry->max_ms, resolution_ms);
         out->resolution_ms = resolution_ms;
         out->samples_max_ms = entry->max_ms;
+        out->stands_in = tide_map_get(&a->list.stand_ins, entry->name) != NULL;
         out->precedence = precedence_of(&a->list, i, &select->downsample);
         own.mint_ms = tide_downsampled_time(
             tide_saturating_add(select->mint_ms, -TIDE_MERGE_RESOLUTION_MS_MAX), aggregate);

@@ -1,6 +1,7 @@
 #ifndef TIDE_SOURCE_STORAGE_PRIVATE_H
 #define TIDE_SOURCE_STORAGE_PRIVATE_H
 
+#include "tide/base/map.h"
 #include "tide/block/block.h"
 #include "tide/blockfile/open_blocks.h"
 #include "tide/source/downsampled.h"
@@ -23,6 +24,8 @@ struct tide__block_list {
     struct tide_arena *arena;
     struct tide_block_entry *blocks; /* name is NUL-terminated. */
     size_t block_count, block_capacity;
+    struct tide_map stand_ins; /* The names of the downsampled blocks that are read in place of
+                                  their raw block. */
     struct tide_tombstone *tombstones;
     size_t tombstone_count, tombstone_capacity;
     enum tide_err err;

@@ -93,6 +93,10 @@ static void choose_one(struct tide__block_list *list, size_t first, size_t end, 
         (tide_level_resolution_ms(blocks[best].level) > list->downsample.resolution_max_ms ||
          !is_complete(list, first, end, from, &blocks[best])))
         best = from;
+    if (!has_downsampled(&blocks[from]) && best != from &&
+        tide_map_get(&list->stand_ins, blocks[best].name) == NULL &&
+        tide_map_add(&list->stand_ins, blocks[best].name, sizeof(struct tide_map_node)) == NULL)
+        list->err = TIDE_ERR_NO_MEMORY;
     for (size_t i = from; i < to; i++)
         if (i != best)
             leave_out(&list->blocks[i]);
@@ -190,6 +194,8 @@ enum tide_err tide__block_list_finish(struct tide__block_list *list)
         downsampled = has_downsampled(&list->blocks[i]);
     if (downsampled)
         choose(list);
+    if (list->err != TIDE_OK)
+        return list->err;
     qsort(list->blocks, list->block_count, sizeof(*list->blocks), by_time);
     return downsampled ? delete_downsampled(list, tombstone_count) : TIDE_OK;
 }

@@ -22,6 +22,7 @@ struct tide__merge_input {
     bool overridden;         /* The downsampled data of another input may override its samples. */
     bool is_remote;
     uint32_t precedence;
+    bool stands_in;
     size_t end_row; /* From this row of the table on, it has no series. */
     uint32_t min_key, max_key;
     /* See tide_merge_input. NULL once the set is sorted, and after the first match. */

@@ -215,9 +215,9 @@ static void mark_replaced(const struct reader *rd, const struct tide_series_samp
                           tide_downsample_interval_start(downsampled->times_ms[i], resolution_ms),
                       end_ms =
                           tide_downsample_interval_end(downsampled->times_ms[i], resolution_ms);
-        const bool overrides =
-            at < fragment->count && fragment->times_ms[at] <= end_ms &&
-            (input->resolution_ms > 0 || !has_raw_samples(rd, end_ms, resolution_ms));
+        const bool overrides = at < fragment->count && fragment->times_ms[at] <= end_ms &&
+                               (input->resolution_ms > 0 || by->stands_in ||
+                                !has_raw_samples(rd, end_ms, resolution_ms));
 
         for (; at < fragment->count && fragment->times_ms[at] <= end_ms; at++)
             marks[at] |= overrides && fragment->times_ms[at] >= begin_ms &&
@@ -238,7 +238,7 @@ static enum tide_err replaced_find(struct reader *rd, const struct tide__merge_i
     if (*marks == NULL)
         return TIDE_ERR_NO_MEMORY;
     memset(*marks, 0, fragment->count);
-    if (input->resolution_ms > 0)
+    if (input->resolution_ms > 0 && !input->stands_in)
         mark_raw_intervals(rd, fragment, input->resolution_ms, *marks);
     for (size_t i = 0; input->overridden && i < rd->share_count; i++) {
         const struct share *share = &rd->shares[i];

@@ -312,6 +312,7 @@ static enum tide_err inputs_take(struct tide__merge *merge, const struct tide_me
             .by_labels = inputs[i].by_labels,
             .present = inputs[i].present,
             .precedence = inputs[i].precedence,
+            .stands_in = inputs[i].stands_in,
             .is_remote = inputs[i].is_remote,
             .min_key = inputs[i].min_key,
             .max_key = inputs[i].max_key == 0 ? UINT32_MAX : inputs[i].max_key,

@@ -44,6 +44,9 @@ struct tide_merge_input {
      * raw samples take the interval for themselves. The set must be readable for
      * TIDE_MERGE_RESOLUTION_MS_MAX beyond both ends of what is read. */
     int64_t resolution_ms, samples_max_ms;
+    /* Its raw samples exist, but are not read. Other raw samples are then only late ones, and take
+     * no interval. */
+    bool stands_in;
     uint32_t precedence; /* Above 0 for downsampled data, 0 for raw samples. */
     bool present; /* All its series have samples in the range of tide_merge_options.present. */
 };
