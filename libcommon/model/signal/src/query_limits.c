@@ -26,11 +26,10 @@ void tide_query_note_incomplete(const struct tide_query_limits *limits)
                               memory_order_relaxed);
 }
 
-/* It is not const, because what has happened to a query is a result and no limit. */
-static struct tide_query_limits *root_of(const struct tide_query_limits *limits)
+/* It is not const, because what has happened to a query is a result and no limit. Its parent notes
+ * nothing, since that of a rule lives as long as the group. */
+static struct tide_query_limits *results_of(const struct tide_query_limits *limits)
 {
-    while (limits->whole != NULL)
-        limits = limits->whole;
     return (struct tide_query_limits *)(uintptr_t)limits;
 }
 
@@ -41,7 +40,7 @@ void tide_query_note_lost(const struct tide_query_limits *limits, uint32_t node)
 
     if (limits == NULL || tide_query_has_lost(limits, node))
         return;
-    lost = &root_of(limits)->lost;
+    lost = &results_of(limits)->lost;
     place = atomic_fetch_add(&lost->count, 1);
     if (place < sizeof(lost->nodes) / sizeof(lost->nodes[0]))
         atomic_store(&lost->nodes[place], node);
@@ -49,7 +48,7 @@ void tide_query_note_lost(const struct tide_query_limits *limits, uint32_t node)
 
 bool tide_query_has_lost(const struct tide_query_limits *limits, uint32_t node)
 {
-    const struct tide_query_lost_nodes *lost = limits == NULL ? NULL : &root_of(limits)->lost;
+    const struct tide_query_lost_nodes *lost = limits == NULL ? NULL : &results_of(limits)->lost;
 
     if (lost == NULL || atomic_load(&lost->count) == 0)
         return false;
@@ -61,7 +60,7 @@ bool tide_query_has_lost(const struct tide_query_limits *limits, uint32_t node)
 
 void tide_query_give_up(const struct tide_query_limits *limits)
 {
-    atomic_store(&root_of(limits)->shard_lost, true);
+    atomic_store(&results_of(limits)->shard_lost, true);
 }
 
 /* Implements tide_waiter.check; context is the limits. */

@@ -123,6 +123,20 @@ static void test_query_limits__threads_share_one_budget(void **state)
     assert_true(limits.memory_peak_bytes <= 8);
 }
 
+/* Otherwise a rule would fail for ever once two ingesters had restarted during its queries. */
+static void test_query_limits__lost_nodes_do_not_outlive_their_query(void **state)
+{
+    struct tide_query_limits group = {0};
+    struct tide_query_limits first = {.whole = &group}, next = {.whole = &group};
+
+    (void)state;
+    tide_query_note_lost(&first, 7);
+    tide_query_give_up(&first);
+    assert_true(tide_query_has_lost(&first, 7));
+    assert_false(tide_query_has_lost(&next, 7));
+    assert_false(atomic_load(&group.shard_lost));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -132,6 +146,7 @@ int main(void)
         cmocka_unit_test(test_query_limits__charge_what_all_queries_share),
         cmocka_unit_test(test_query_limits__count_samples_and_series),
         cmocka_unit_test(test_query_limits__threads_share_one_budget),
+        cmocka_unit_test(test_query_limits__lost_nodes_do_not_outlive_their_query),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

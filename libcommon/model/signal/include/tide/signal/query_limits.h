@@ -106,7 +106,7 @@ void tide_query_note_incomplete(const struct tide_query_limits *limits);
 /* Note and say that a node has gone away during a query. limits may be NULL. */
 void tide_query_note_lost(const struct tide_query_limits *limits, uint32_t node);
 bool tide_query_has_lost(const struct tide_query_limits *limits, uint32_t node);
-/* Sets shard_lost of the whole query. */
+/* Sets shard_lost. */
 void tide_query_give_up(const struct tide_query_limits *limits);
 /* Calls `yield` of a query, or of the nearest parent that has it. limits may be NULL. */
 void tide_query_yield(const struct tide_query_limits *limits);
