@@ -18,7 +18,9 @@ def cpu_s(node):
 
 class QueryOfDeath(unittest.TestCase):
     def test_the_last_replica_is_spared(self):
-        with Cluster(distributors=0, queriers=0, shards=1) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+        # After a split, the last ingester might be busy with its own shard of the query.
+        one_shard = Cluster(distributors=0, queriers=0, shards=1, more="  split_series: 0\n")
+        with one_shard as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
             front = cluster.add("f1", "distributor,querier").start()
             cluster.wait_settled()
             now_ms = time.time_ns() // 1_000_000
