@@ -363,7 +363,7 @@ class Bench(unittest.TestCase):
             (("report",), 2, "files"),
             (("report", self.path("x.json")), 1, "x.json is not a run"),
             (("http://x", "--multiple", "2"), 2, "--recording"),
-            (("http://x", "--queries-from", "a"), 2, "`tidemark record` as --rules"),
+            (("http://x", "--queries-from", "a"), 2, "unknown option --queries-from"),
             (("http://x", "--viewers", "2"), 2, "--recording"),
             (("http://x", "--series", "2k", "--series-max", "1k"), 2, "--steps 1"),
             (("http://x", "--rollout", "1s"), 2, "intervals"),

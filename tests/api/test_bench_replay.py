@@ -47,7 +47,9 @@ class Replay(unittest.TestCase):
     def setUpClass(cls):
         folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory(prefix="tidemark-replay-")))
         cls.tide = cls.enterClassContext(
-            Tidemark(config="limits: {tenants: [{name: ha, ha: {replica_label: __replica__}}]}")
+            Tidemark(
+                config="ha: {replica_label: ''}\nlimits: {tenants: [{name: ha, ha: {replica_label: __replica__}}]}"
+            )
         )
         cls.url = f"http://127.0.0.1:{cls.tide.port}"
         end_s = int(time.time()) - 10
@@ -146,8 +148,6 @@ class Replay(unittest.TestCase):
             (("--recording", self.pair, "--multiple", 0.1), "at least --series 15 or --multiple 1"),
             (("--recording", self.pair, "--tenants", 2), "a recording has its own"),
             (("--recording", __file__), "recording"),
-            (("--like", "page"), "`tidemark record`"),
-            (("--profile", "workload.yaml"), "`tidemark record`"),
         ):
             done = run("bench", self.url, *options)
             self.assertEqual(done.returncode, 2, options)

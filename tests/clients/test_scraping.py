@@ -39,9 +39,9 @@ s{quantile="1"} 2
 g{le="1"} 1
 """
 CONFLICTS = 'a{job="x",exported_job="y",instance="z",empty=""} 1\nb{job=""} 2\n'
-# Each is served in both text formats.
+# Each is served in both text formats. Only Tidemark reads CR LF and a byte order mark: see api/test_scrape.py.
 LINES = [
-    *("a " + value for value in "1 -0 +Inf -inf NaN 1e3 .5 0x10 1_0 1e999 one 1\r 1\t".split(" ")),
+    *("a " + value for value in "1 -0 +Inf -inf NaN 1e3 .5 0x10 1_0 1e999 one 1\t".split(" ")),
     *(
         "a%s 1" % labels
         for labels in ["{}", '{b="c",}', '{b="c" , d = "e"}', ' {b="c"}', '{b="}#{"}', '{b="\\n\\"\\\\\\x"}']
@@ -68,7 +68,6 @@ LINES = [
             '{"a\nb"} 1',
             'a{"b\nc"="d"} 1',
         ],
-        "\ufeffa 1",
         "a 1 x",
     ],
     *["a 1 %d000" % BEFORE, "a 1 %d.5" % BEFORE, "a 1 # x", 'a 1 # {id="x"} 2', 'a 1 # {id="x"}', "# EOF\na 1"],

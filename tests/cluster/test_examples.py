@@ -125,7 +125,7 @@ def examples_of(path):
     """Yields each command of a shell block, and other blocks as a whole. A block without a language is output or a
     drawing, unless it begins with a command."""
     heading, file = "", str(path.relative_to(ROOT))
-    blocks = r"^#+ (?P<heading>[^\n]*)|^ *```(?P<language>\w*)\n(?P<fenced>.*?)^ *```|(?<=\n\n)(?P<indented>(?: {4}[^\n]*\n)+)"
+    blocks = r"^#+ (?P<heading>[^\n]*)|^ *```(?P<language>[\w-]*)\n(?P<fenced>.*?)^ *```|(?<=\n\n)(?P<indented>(?: {4}[^\n]*\n)+)"
     for found in re.finditer(blocks, path.read_text(encoding="utf-8"), re.M | re.S):
         heading = found["heading"] or heading
         text = textwrap.dedent(found["fenced"] or found["indented"] or "")
@@ -188,7 +188,7 @@ class OnMachines(unittest.TestCase):
     def setUpClass(cls):
         cls.site = site = Site(MACHINES)
         cls.addClassCleanup(site.close)
-        s3 = object_store.Server(site.gateway, "bucket", "backups")
+        s3 = object_store.Server(site.gateway, "bucket", "backups", "history")
         cls.addClassCleanup(s3.close)
         site.env.update(object_store.KEYS, AWS_ENDPOINT_URL="http://%s:%d" % (site.gateway, s3.port))
         for path, text in FILES.items():
@@ -253,7 +253,7 @@ class OnMachines(unittest.TestCase):
         the examples."""
         machine = self.site["tidemark"]
         for server in [
-            machine.start("tidemark run --data-dir /var/lib/tidemark"),
+            machine.start("tidemark run --data-dir /var/lib/tidemark --web.listen-address :9009"),
             machine.start(
                 "prometheus --storage.tsdb.path=/var/lib/prometheus --web.enable-admin-api --web.enable-remote-write-receiver"
             ),
