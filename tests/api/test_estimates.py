@@ -13,7 +13,7 @@ import time
 import unittest
 
 from aging import read_request
-from tidemark import PROGRAM, Tidemark, snappy, v1_series
+from tidemark import PROGRAM, Tidemark, block_paths, snappy, v1_series
 from waiting import answered, wait_until
 
 TABLE = pathlib.Path(__file__).resolve().parents[2] / "signals/metrics/promql/include/tide/promql/function_table.h"
@@ -96,6 +96,8 @@ def outside_cases():
 
 
 class Estimates(unittest.TestCase):
+    config = CONFIG
+
     def ask(self, query, at):
         """Returns the values, and the warnings about downsampled data."""
         reply = answered(lambda: self.tide.get("/api/v1/query", query=query, time=at))
@@ -112,7 +114,7 @@ class Estimates(unittest.TestCase):
     def downsample(self, retention_5m):
         """Downsamples the old samples, and lets them expire."""
         self.assertEqual(answered(lambda: self.tide.request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
-        pathlib.Path(self.tide.config_path).write_text(CONFIG % ("30d", retention_5m))
+        pathlib.Path(self.tide.config_path).write_text(self.config % ("30d", retention_5m))
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
 
     def check(self, resolution, retention_5m):
@@ -191,6 +193,41 @@ class Estimates(unittest.TestCase):
         self.assertEqual(delete(-DAY - CUT, DAY + CUT).json(), everything)
         self.assertEqual(delete(300.001, 600, "").status, 204)
         self.assertNotEqual(delete(-DAY - CUT, DAY + CUT).json(), everything)
+
+    def delete_from_minute_five(self, end):
+        range_ = "start=%d.001&end=%d" % (START + 5 * MINUTE, START + end)
+        return self.tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=load&" + range_)
+
+    def test_a_deletion_cuts_no_interval_of_a_block_that_cannot_be_read(self):
+        self.start_with_half_an_hour()
+        self.tide.stop()
+        blocks = [pathlib.Path(path) for path in block_paths(self.tide.data_dir + "/blocks")]
+        self.assertTrue(blocks)
+        for block in blocks:
+            block.write_bytes(bytes(block.stat().st_size))
+        self.tide.start().wait_for("/-/ready")
+        reply = self.delete_from_minute_five(620)
+        self.assertEqual((reply.status, b"T00:15:00.000Z" in reply.body), (400, True), reply)
+        self.assertEqual(self.delete_from_minute_five(900).status, 204)
+
+    def test_a_deletion_cuts_no_interval_of_the_coarsest_of_its_series(self):
+        """One shard keeps only hourly data. The others get their samples after it has lost the rest."""
+        samples = [(1000 * t, math.sin(t)) for t in range(START + 7, START + 3 * HOUR, SCRAPE)]
+        series = [v1_series({"__name__": "load", "i": str(i)}, samples) for i in range(20)]
+        self.config = CONFIG.replace("shards: 1", "shards: 4")
+        self.tide = self.enterContext(Tidemark(config=self.config % ("0s", "0s")))
+        self.assertEqual(self.tide.write(series[0]).status, 204)
+        self.downsample("60d")
+        wait_until(lambda: len(self.ask("load[1h]", START + HOUR)[0]) == 2, "finer data has expired")
+        self.assertEqual(answered(lambda: self.tide.request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
+        pathlib.Path(self.tide.config_path).write_text(self.config % ("0s", "0s"))
+        self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
+        wait_until(lambda: self.tide.write(b"".join(series[1:])).status == 204)
+        self.downsample("0s")
+        warnings = lambda: self.ask("load[1h]", START + HOUR)[1]
+        wait_until(lambda: len(warnings()) == len(RESOLUTIONS), warnings)
+        reply = self.delete_from_minute_five(900)
+        self.assertEqual((reply.status, b"T01:00:00.000Z" in reply.body), (400, True), reply)
 
     def test_rules_and_remote_read_log_the_warning(self):
         self.start_with_half_an_hour()

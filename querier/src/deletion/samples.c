@@ -101,8 +101,9 @@ static enum tide_err delete_all(const struct deletion *deletion, const struct se
 
 /* ---- Downsampled data, which loses whole intervals ---- */
 
-/* Returns the finest resolution that selected series have around a time at which they have no raw
- * samples, or 0. Errors count as 0, because a deletion may be the remedy for a damaged block. */
+/* Returns the coarsest resolution that is all that some selected series has around a time, or 0.
+ * An error does not end the deletion, which may be the remedy for a damaged block: the source
+ * still reports the resolutions of the blocks that it could not read. */
 static int64_t resolution_at(struct call *call, const struct selection *selections, size_t count,
                              int64_t time_ms)
 {
@@ -124,7 +125,7 @@ static int64_t resolution_at(struct call *call, const struct selection *selectio
         if (source->select(source->context, &select, &call->limits, &set, &ignored) == TIDE_OK)
             set->ops->free(set);
     }
-    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
+    for (size_t i = TIDE_RESOLUTIONS; i-- > 0;)
         if ((resolutions_read[TIDE_OVERLAP_ANY] & 1u << i) != 0)
             return tide_resolutions_ms[i];
     return 0;

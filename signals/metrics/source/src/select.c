@@ -208,6 +208,15 @@ static bool wants_time(const struct tide_select *select, int64_t first_ms, int64
     return false;
 }
 
+/* Returns the bit of a resolution in tide_downsample_hints.resolutions_read. */
+static unsigned bit_of(int64_t resolution_ms)
+{
+    for (size_t k = 0; k < TIDE_RESOLUTIONS; k++)
+        if (resolution_ms == tide_resolutions_ms[k])
+            return 1u << k;
+    return 0;
+}
+
 /* Reports how the reader's windows lie in an input of block i, if that is coarser than the reader
  * has asked for. */
 static void report_resolution(const struct selection *s, size_t i,
@@ -215,15 +224,12 @@ static void report_resolution(const struct selection *s, size_t i,
 {
     const struct tide_downsample_hints *use = &s->select.downsample;
     const struct tide_window_edges *windows = &use->windows;
-    unsigned bit = 0;
+    const unsigned bit = bit_of(input->resolution_ms);
     int64_t first_ms;
 
     if (use->resolutions_read == NULL || input->resolution_ms <= use->resolution_max_ms ||
         input->set->count == 0 || has_finer_resolution(s, i))
         return;
-    for (size_t k = 0; k < TIDE_RESOLUTIONS; k++)
-        if (input->resolution_ms == tide_resolutions_ms[k])
-            bit = 1u << k;
     first_ms = tide_downsample_interval_start(input->min_ms, input->resolution_ms);
     if (wants_time(&s->select, first_ms, input->max_ms))
         use->resolutions_read[TIDE_OVERLAP_ANY] |= bit;
@@ -231,6 +237,21 @@ static void report_resolution(const struct selection *s, size_t i,
         use->resolutions_read[TIDE_OVERLAP_CUT_START] |= bit;
     if (cuts_interval(windows->end_ms, windows->count, first_ms, input))
         use->resolutions_read[TIDE_OVERLAP_CUT_END] |= bit;
+}
+
+/* After an error, any of the chosen blocks may have selected series. The catalog has their
+ * resolutions, so a deletion learns how far it would reach without reading them. */
+static void report_all_resolutions(const struct selection *s)
+{
+    const struct tide_downsample_hints *use = &s->select.downsample;
+    const struct tide__block_list *list = &s->query.list;
+
+    for (size_t i = 0; use->resolutions_read != NULL && i < list->block_count; i++) {
+        const int64_t resolution_ms = tide_level_resolution_ms(list->blocks[i].level);
+
+        if (resolution_ms > use->resolution_max_ms)
+            use->resolutions_read[TIDE_OVERLAP_ANY] |= bit_of(resolution_ms);
+    }
 }
 
 /* ---- All blocks ---- */
@@ -408,12 +429,15 @@ enum tide_err tide__storage_select(void *context, const struct tide_select *sele
     if (err == TIDE_OK)
         err = recent->select(recent->context, &s.select, limits, &set, diag);
     s.select.catalog = NULL;
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
         err = tide__block_query_open(&s.query, diag);
-    if (err == TIDE_OK)
-        err = select_all(&s, set, out, diag);
-    else if (set != NULL)
-        set->ops->free(set);
+        if (err == TIDE_OK)
+            err = select_all(&s, set, out, diag);
+        else
+            set->ops->free(set);
+        if (err != TIDE_OK)
+            report_all_resolutions(&s);
+    }
     tide_mem_free(s.inputs);
     for (size_t i = 0; s.blocks != NULL && i < s.query.list.block_count; i++)
         tide_mem_free(s.blocks[i].hashes);

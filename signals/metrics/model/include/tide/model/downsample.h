@@ -72,7 +72,8 @@ struct tide_downsample_hints {
     enum tide_downsample_need need;
     int64_t window_ms; /* The length of the windows, or the lookback. */
     /* NULL, or a set for each case in downsample_overlap.h. Bit i is set if that case holds where
-     * selected series have only tide_resolutions_ms[i], and that is above resolution_max_ms. */
+     * selected series have only tide_resolutions_ms[i], and that is above resolution_max_ms. If
+     * blocks cannot be read, they count as if they had such series. */
     unsigned *resolutions_read;
 };
 
