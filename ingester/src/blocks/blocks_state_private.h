@@ -205,8 +205,8 @@ struct flush_job {
     struct shard_state *state; /* The state at the seal, or a later one. */
     int64_t cut_ms;            /* Samples before it go into blocks. */
     uint64_t head_bytes_min;   /* Smaller heads are left out. Only for bulk signals. */
-    /* NULL, or a deletion that follows. Only the head of its tenant is flushed, or only its items
-     * are copied if the signal can do that. */
+    /* NULL, or a deletion that follows. For a bulk signal, only the head of its tenant is flushed.
+     * For samples, only those that it matches are written, and they stay in the head. */
     const struct tide_tombstone *deletion;
     bool evicts;               /* See struct tide_flush_commit. */
     int64_t active_since_ms;   /* The same. */
@@ -251,8 +251,8 @@ int64_t tide__tiering_step(struct tiering *tiering);
 
 /* ---- await_replicas.c ---- */
 
-/* Waits until the preferred HA replicas have delivered the scrapes that were due at the call, or
- * are away. Returns flush_job.awaits_since_ms for a flush that follows. */
+/* Waits until the preferred HA replicas have delivered the scrapes that were due at requested_ms,
+ * or are away. Returns flush_job.awaits_since_ms for a flush that follows. */
 int64_t tide__await_replicas(struct tide_shard *shard, int64_t requested_ms,
                              const _Atomic bool *stop);
 

@@ -182,6 +182,8 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     bool may_be_published = false;
     enum tide_err err = tide__history_check_store(shard->ingester, TIER_HOT, diag);
 
+    /* A copy must not make any head drop an item or a series. */
+    TIDE_ASSERT(!tide__flush_only_copies(&m) || (m.cut_ms == EARLIEST_CUT_MS && !m.evicts));
     m.dir = flusher->dir;
     m.stop = &flusher->stop;
     if (err == TIDE_OK)
@@ -694,6 +696,13 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
     return tide__flush_requested(ingester, id, tide_clock_wall_ms(), diag);
 }
 
+/* ---- Before a deletion ----
+ *
+ * A tombstone takes the items of a head for good, but only hides those of a block. So what it would
+ * take goes into a block first, from which an undelete can bring it back. Samples are copied, since
+ * their head holds hours of other series. A head of lines or spans is small, and is flushed whole.
+ * See "Deletions" in docs/design/history.md. */
+
 static bool takes_from_head(struct shard_state *state, const struct tide_tombstone *t)
 {
     struct head *head = tide__state_head_use(state, t->signal, t->tenant);
@@ -711,6 +720,7 @@ static enum tide_err keep_deleted(struct flush_job job, struct shard_state *stat
     struct flusher *flusher = job.shard->ingester->blocks->flusher;
     enum tide_err err;
 
+    TIDE_ASSERT(job.deletion != NULL && job.deletion->signal == job.signal->id);
     /* A deletion is the remedy for a catalog that is nearly full, so it must not need room there.
      * Before format level 10, the copy would make the shard refuse all earlier points that replace
      * others. */

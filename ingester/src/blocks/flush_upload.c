@@ -52,8 +52,10 @@ static enum tide_err upload(const struct tide_flush *flush, const struct tide_bl
     enum tide_err err;
 
     TIDE_ASSERT(entry.samples > 0 && entry.min_ms <= entry.max_ms);
-    TIDE_ASSERT(entry.max_ms < m->cut_ms ||
-                flush->only != NULL); /* Later items stay in the head. */
+    if (flush->only == NULL)
+        TIDE_ASSERT(entry.max_ms < m->cut_ms); /* Later items stay in the head. */
+    else
+        TIDE_ASSERT(entry.min_ms >= flush->only->min_ms && entry.max_ms <= flush->only->max_ms);
     TIDE_ASSERT(entry.level == 0);
     entry.signal = m->signal->id;
     entry.shard = m->shard->id;
@@ -183,9 +185,10 @@ enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
     pthread_mutex_destroy(&work.large);
     pthread_mutex_destroy(&work.lock);
     tide_memory_consumer_end(&memory);
-    for (size_t i = 0;
-         tide__flush_is_partial(job) && !tide__flush_only_copies(job) && i < list.count; i++)
-        name_tenant(job, list.heads[i]->tenant);
+    /* A partial flush drops items only from the heads that it names, so a copy names none. */
+    if (tide__flush_is_partial(job) && !tide__flush_only_copies(job))
+        for (size_t i = 0; i < list.count; i++)
+            name_tenant(job, list.heads[i]->tenant);
     tide__head_list_deinit(&list);
     return work.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, work.err, "%s", work.diag.text);
 }

@@ -24,6 +24,7 @@
  * one. */
 #define QUEUE_MAX 256
 #define THREADS 4
+/* Further threads, for flushes that wait. Beyond so many, requests queue behind them. */
 #define FLUSH_THREADS_MAX 32u
 /* A compactor that has sent no request for this long is gone. It needs less time to visit all
  * shards. */

@@ -1,6 +1,7 @@
 /* The status endpoints: TSDB statistics, build information, and the version. */
 #include "querier_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/binary.h"
 #include "tide/base/mem.h"
 #include "tide/labels/symbols.h"
@@ -163,7 +164,8 @@ static int compare_counts(const void *a, const void *b)
     return x->series > y->series ? -1 : x->series < y->series ? 1 : compare_pairs(a, b);
 }
 
-/* The largest counts among those that were offered. */
+/* The largest counts among those that were offered. The list grows to twice the limit, and is then
+ * sorted and cut. So most of millions of pairs cost one comparison, and no memory. */
 struct ranking {
     struct list list; /* struct tide_pair_count */
     uint64_t limit;
@@ -183,6 +185,7 @@ static void ranking_offer(struct ranking *ranking, struct tide_pair_count item)
 {
     const struct tide_pair_count *items = ranking->list.items;
 
+    TIDE_ASSERT(ranking->limit > 0 && (!ranking->is_cut || ranking->list.count >= ranking->limit));
     if (ranking->is_cut && compare_counts(&item, &items[ranking->limit - 1]) > 0)
         return;
     if (tide__list_add(&ranking->list, &item) && ranking->list.count / 2 > ranking->limit)

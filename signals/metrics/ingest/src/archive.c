@@ -8,6 +8,7 @@
  * then on only translates references. */
 #include "ingest_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/integer.h"
 #include "tide/codec/compression.h"
 #include "tide/signal/archive_ops.h"
@@ -388,6 +389,7 @@ static bool unpack(struct importing *importing, const struct definition *definit
 {
     enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(has_group(definition) && definition->offset != GONE);
     if (importing->group != definition->group) {
         tide_buf_reset(&importing->definitions);
         err = tide_write_decompress(TIDE_ENCODING_SNAPPY, *definition->group, SIZE_MAX,
@@ -395,6 +397,7 @@ static bool unpack(struct importing *importing, const struct definition *definit
         importing->group = err == TIDE_OK ? definition->group : NULL;
     }
     if (err == TIDE_OK) {
+        TIDE_ASSERT(definition->offset < importing->definitions.len);
         struct tide_reader r =
             tide_reader((struct tide_slice){importing->definitions.ptr + definition->offset,
                                             importing->definitions.len - definition->offset});

@@ -5,6 +5,7 @@
 #include "sample_fragments_private.h"
 #include "tombstone_index_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/block/exemplars.h"
 
@@ -127,6 +128,7 @@ static void find_matched(struct tide_block_merge *m)
         end = tide__tombstone_index_find(
             index, (struct tide_label){index->names[i], tide_labels_get(labels, index->names[i])},
             end);
+    TIDE_ASSERT((size_t)(end - m->matched) <= m->tombstone_count);
     m->matched_count = 0;
     for (const struct tide_tombstone **t = m->matched; t < end; t++)
         if ((*t)->min_ms <= m->max_ms && (*t)->max_ms >= m->min_ms &&

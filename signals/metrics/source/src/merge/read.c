@@ -116,6 +116,7 @@ static enum tide_err matched_find(struct reader *rd, size_t series)
         if (err == TIDE_OK)
             end = tide__tombstone_index_find(index, label, end);
     }
+    TIDE_ASSERT((size_t)(end - rd->matched) <= rd->merge->tombstone_count);
     for (const struct tide_tombstone **t = rd->matched; err == TIDE_OK && t < end; t++) {
         bool is_match;
 

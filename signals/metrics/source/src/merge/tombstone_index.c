@@ -1,5 +1,9 @@
+/* Each tombstone is filed under the values of one of its matchers, which a series must have to
+ * match. One without such a matcher is filed under the empty label, which every series looks up.
+ * The values of a matcher are distinct, so a series finds each tombstone at most once. */
 #include "tombstone_index_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/hash.h"
 #include "tide/base/search.h"
 #include "tide/base/text.h"
@@ -57,6 +61,7 @@ enum tide_err tide__tombstone_index_init(const struct tide_tombstone *const *tom
             out->keys[out->key_count++] = (struct tide__tombstone_key){
                 .label = {m->name, m->literals[k]}, .tombstone = tombstones[i]};
     }
+    TIDE_ASSERT(out->key_count == key_count);
     for (size_t i = 0; i < out->key_count; i++) {
         const struct tide_label label = out->keys[i].label;
 
@@ -64,6 +69,7 @@ enum tide_err tide__tombstone_index_init(const struct tide_tombstone *const *tom
         if (!tide_slices_contain(out->names, out->name_count, label.name))
             out->names[out->name_count++] = label.name;
     }
+    TIDE_ASSERT(out->name_count <= count);
     tide_sort(out->keys, out->key_count, sizeof(*out->keys), compare_keys);
     return TIDE_OK;
 }

@@ -61,7 +61,7 @@ struct tide_apply {
     /* A client on this node waits for the result. The state of the head must not depend on this. */
     bool has_client;
     /* It comes from the WAL archive (archive_ops.h). Its items were accepted once, so no limit
-     * rejects them, and nothing is derived from them again. */
+     * rejects them. Nothing is derived from them again, unless was_rolled_back is set. */
     bool is_replayed;
     /* It is replayed into a snapshot from before it, so the totals of the head lack its items. */
     bool was_rolled_back;
