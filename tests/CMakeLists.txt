@@ -116,3 +116,5 @@ system_test(clients/promql_scripts env PROMQLTEST_UPSTREAM=1 ${Python3_EXECUTABL
 
 # It needs the default TCP port. Without network namespaces, an ingester of another test could take that.
 set_tests_properties(cluster/test_services PROPERTIES RUN_SERIAL ON)
+# It tells by their processor time which ingesters work on a query, whose threads give way to all other tests.
+set_tests_properties(cluster/test_query_of_death PROPERTIES RUN_SERIAL ON)

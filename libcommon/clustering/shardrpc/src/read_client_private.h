@@ -36,15 +36,16 @@ struct tide_read_call {
     uint32_t node;
     uint32_t *shards; /* In ascending order. */
     size_t shard_count;
-    bool opened;                    /* The whole index of a cursor has arrived. */
-    bool over;                      /* The stream is closed. */
-    bool is_abandoned;              /* Its shards are requested from other nodes. */
-    bool is_silent;                 /* The node has not responded to the last liveness probe. */
-    bool is_lagging;                /* It has not responded to that in good time. */
-    bool is_waiting;                /* The node has had to wait for a bucket. */
-    struct tide_read_call *primary; /* The slow call that this one hedges, or NULL. */
-    bool is_hedged;                 /* Other calls request its shards, too. */
-    bool loses;                     /* The other side of the hedge has responded first. */
+    bool opened;                       /* The whole index of a cursor has arrived. */
+    bool over;                         /* The stream is closed. */
+    bool is_abandoned;                 /* Its shards are requested from other nodes. */
+    bool is_silent;                    /* The node has not responded to the last liveness probe. */
+    bool is_lagging;                   /* It has not responded to that in good time. */
+    bool is_waiting;                   /* The node has had to wait for a bucket. */
+    struct tide_read_call *primary;    /* The slow call that this one hedges, or NULL. */
+    bool is_hedged;                    /* Other calls request its shards, too. */
+    struct tide_read_call *next_aside; /* See tide__read_set_aside(). */
+    bool loses;                        /* The other side of the hedge has responded first. */
     enum tide_err err;
     char detail[256];
     struct tide_query_memory memory;         /* First for the messages, later for the index. */

@@ -51,6 +51,37 @@ static bool is_retryable(enum tide_err err)
            err == TIDE_ERR_OVERLOADED;
 }
 
+void tide__read_set_aside(struct tide__read_round *round, struct tide_read_call *call)
+{
+    bool has_responded;
+
+    pthread_mutex_lock(&call->session->lock);
+    has_responded = call->over || call->first != NULL;
+    call->is_abandoned = true;
+    pthread_mutex_unlock(&call->session->lock);
+    if (has_responded) {
+        tide__read_call_release(call);
+        return;
+    }
+    call->next_aside = round->aside;
+    round->aside = call;
+}
+
+/* Ends the calls that were set aside: those to a node, or all if it is 0. */
+static void end_aside(struct tide__read_round *round, uint32_t node)
+{
+    for (struct tide_read_call **link = &round->aside; *link != NULL;) {
+        struct tide_read_call *call = *link;
+
+        if (node != 0 && call->node != node) {
+            link = &call->next_aside;
+            continue;
+        }
+        *link = call->next_aside;
+        tide__read_call_release(call);
+    }
+}
+
 /* ---- Sending requests ---- */
 
 /* Puts the pending shards that were chosen for node into round->shards, and returns their number.
@@ -128,6 +159,7 @@ enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node, siz
     struct tide_read_call *call;
     enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
+    end_aside(round, node);
     if (options.read_number != 0)
         options.read_process = tide_cluster_view_process_id(fan->view);
     if (channel != NULL && ranges != NULL)
@@ -417,7 +449,7 @@ static enum tide_err take_responses(struct tide__read_round *round)
                              : TIDE_ERR_UNAVAILABLE,
                          call->is_abandoned ? TIDE_SLICE("its node does not respond")
                                             : tide_slice_str(call->detail));
-        tide__read_call_release(call);
+        tide__read_set_aside(round, call);
     }
     fan->call_count = kept;
     return err;
@@ -614,6 +646,7 @@ enum tide_err tide_read_fanout_run(struct tide_read_fanout *fan)
         err = tide__read_route(&round);
     if (err == TIDE_OK)
         err = run_rounds(&round);
+    end_aside(&round, 0);
     if (err == TIDE_OK && fan->handler->index != NULL)
         err = tide__read_ranges_set(&round);
     tide_mem_free(round.wanted);

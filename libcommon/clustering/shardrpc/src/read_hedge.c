@@ -243,7 +243,7 @@ void tide__read_hedges_resolve(struct tide__read_round *round)
     }
     for (size_t i = round->first_call; i < fan->call_count; i++) {
         if (fan->calls[i]->loses)
-            tide__read_call_release(fan->calls[i]);
+            tide__read_set_aside(round, fan->calls[i]);
         else
             fan->calls[kept++] = fan->calls[i];
     }

@@ -164,6 +164,8 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
     call->is_silent = call->is_lagging = false;
     if (call->err != TIDE_OK) /* A message was lost, so later ones must not complete the call. */
         err = call->err;
+    else if (call->is_abandoned)
+        err = TIDE_ERR_CANCELED;
     else if (bytes->len == 1 && bytes->ptr[0] == TIDE__READ_WAITING)
         call->is_waiting = call->session->should_yield = true;
     else if (bytes->len == 0 || bytes->ptr[0] != TIDE__READ_PAGE)

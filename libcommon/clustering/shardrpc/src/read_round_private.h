@@ -32,7 +32,8 @@ struct tide__read_round {
     /* A node needed more than its part of the query's memory. From then on the nodes are queried
      * one at a time, and each may use all that is left. */
     bool sequential;
-    bool goes_on; /* The next round need not wait. */
+    bool goes_on;                 /* The next round need not wait. */
+    struct tide_read_call *aside; /* The calls that nobody waits for any more. */
 };
 
 /* Chooses the node that gets the request for each pending shard. Overwrites round->shards. */
@@ -52,6 +53,11 @@ const struct tide__read_shard *tide__read_find_endangered(const struct tide__rea
  * shards, or NULL. Errors: TIDE_ERR_UNAVAILABLE, the node cannot be reached; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node,
                                                 size_t count, struct tide_read_call *primary);
+
+/* Gives up a call, but leaves it open until its node responds or is asked again, or the read ends.
+ * A node often hangs before it is killed for its memory, and only an open call notices its death.
+ */
+void tide__read_set_aside(struct tide__read_round *round, struct tide_read_call *call);
 
 /* Returns whether a map, which may be NULL, has a shard of the routing. The routing only grows, but
  * a cluster that was restored from old copies has a map without its last splits. */
