@@ -86,6 +86,11 @@ int tide__re2_instructions(const void *re2)
     return cast(re2)->ProgramSize();
 }
 
+size_t tide__re2_bytes_max(const void *re2)
+{
+    return static_cast<size_t>(cast(re2)->options().max_mem());
+}
+
 bool tide__re2_match(const void *re2, const char *text, size_t len)
 {
     try {

@@ -41,6 +41,7 @@ enum tide__re2_result tide__re2_new(const char *pattern, size_t len, void **out,
                                     char error[TIDE__RE2_ERROR_BYTES]);
 void tide__re2_free(void *re2);
 int tide__re2_instructions(const void *re2);
+size_t tide__re2_bytes_max(const void *re2);
 bool tide__re2_match(const void *re2, const char *text, size_t len);
 /* Returns whether text matches, and fills up to group_max groups. Group 0 is the whole match. */
 bool tide__re2_match_groups(const void *re2, const char *text, size_t len,

@@ -523,9 +523,12 @@ void tide_memory_poll(struct tide_memory_consumer *consumer)
 void tide_memory_consumer_begin(struct tide_memory_consumer *consumer,
                                 enum tide_memory_priority priority, _Atomic bool *canceled)
 {
+    static uint64_t serials; /* Guarded by consumers_lock. */
+
     TIDE_ASSERT(canceled != NULL || priority != TIDE_MEMORY_QUERY);
     *consumer = (struct tide_memory_consumer){.priority = priority, .canceled = canceled};
     pthread_mutex_lock(&budget.consumers_lock);
+    consumer->serial = ++serials;
     tide_list_push_back(&budget.consumers, &consumer->node);
     pthread_mutex_unlock(&budget.consumers_lock);
 }
@@ -551,6 +554,29 @@ struct tide_memory_consumer *tide_memory_work_for(struct tide_memory_consumer *c
 struct tide_memory_consumer *tide__memory_consumer(void)
 {
     return current;
+}
+
+bool tide_memory_reserve_here(uint64_t bytes, struct tide_memory_reservation *out)
+{
+    constexpr uint64_t free_bytes = 8 << 20;
+    enum tide_memory_verdict verdict;
+
+    *out = (struct tide_memory_reservation){0};
+    if (current == NULL || current->priority != TIDE_MEMORY_QUERY ||
+        atomic_fetch_add_explicit(&current->asked_bytes, bytes, memory_order_relaxed) < free_bytes)
+        return true;
+    verdict = tide_memory_reserve(current, bytes);
+    if (verdict == TIDE_MEMORY_GRANTED)
+        *out = (struct tide_memory_reservation){current->serial, bytes};
+    else if (!is_canceled(current))
+        cancel(current, verdict);
+    return verdict == TIDE_MEMORY_GRANTED;
+}
+
+void tide_memory_release_here(struct tide_memory_reservation reservation)
+{
+    if (current != NULL && current->serial == reservation.serial)
+        tide_memory_release(current, reservation.bytes);
 }
 
 /* Caches are not shrunk here, because the caller may be one of them, and hold its lock. */

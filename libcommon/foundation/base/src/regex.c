@@ -13,6 +13,7 @@
 #include "tide/base/ascii.h"
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/base/regex_groups.h"
 #include "tide/base/utf8.h"
 
@@ -21,7 +22,8 @@
 
 struct tide_regex {
     void *re2;
-    int group_count; /* Without group 0. */
+    struct tide_memory_reservation automaton; /* RE2 builds it while it matches. */
+    int group_count;                          /* Without group 0. */
     /* Set if a search may have \B, and so match inside a character. It skips whole characters, and
      * its group 1 is the first match behind them. */
     struct tide_regex *aligned;
@@ -326,6 +328,9 @@ static enum tide_err compile(struct tide_slice text, struct tide_regex **out,
         return TIDE_ERR_NO_MEMORY;
     switch (tide__re2_new((const char *)text.ptr, text.len, &regex->re2, reason)) {
     case TIDE__RE2_OK:
+        err = TIDE_ERR_NO_MEMORY;
+        if (!tide_memory_reserve_here(tide__re2_bytes_max(regex->re2), &regex->automaton))
+            break;
         regex->group_count = tide__re2_group_count(regex->re2);
         *out = regex;
         return TIDE_OK;
@@ -456,6 +461,7 @@ void tide_regex_free(struct tide_regex *regex)
         return;
     tide_regex_free(regex->aligned);
     tide__re2_free(regex->re2);
+    tide_memory_release_here(regex->automaton);
     tide_mem_free(regex);
 }
 

@@ -9,6 +9,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/regex.h"
 #include "tide/base/thread.h"
 
 #define MIB ((uint64_t)1 << 20)
@@ -269,6 +270,26 @@ static void test_memory_budget__a_query_cannot_allocate_the_last_memory(void **s
     assert_int_equal(failures, 3);
 }
 
+static void test_memory_budget__regular_expressions_reserve_their_automata(void **state)
+{
+    struct tide_regex *regexes[1000];
+    size_t count = 0;
+
+    (void)state;
+    tide_memory_work_for(&model.a.consumer);
+    while (count < 1000 && tide_regex_new(TIDE_SLICE("a+b"), &regexes[count], NULL) == TIDE_OK)
+        count++;
+    assert_in_range(count, 290, 320);
+    assert_int_equal(tide_memory_verdict(&model.a.consumer), TIDE_MEMORY_TOO_LARGE);
+    tide_memory_work_for(&model.b.consumer);
+    tide_regex_free(regexes[--count]); /* This one has outlived its query. */
+    tide_memory_work_for(&model.a.consumer);
+    while (count > 0)
+        tide_regex_free(regexes[--count]);
+    tide_memory_work_for(NULL);
+    assert_int_equal(tide_memory_budget_stats().reserved_bytes, MIB);
+}
+
 static void test_memory_budget__a_compaction_displaces_caches_but_no_query(void **state)
 {
     (void)state;
@@ -356,6 +377,7 @@ int main(void)
         TEST(test_memory_budget__memory_without_a_reservation_counts),
         TEST(test_memory_budget__queries_never_count_against_writes),
         TEST(test_memory_budget__a_query_cannot_allocate_the_last_memory),
+        TEST(test_memory_budget__regular_expressions_reserve_their_automata),
         TEST(test_memory_budget__a_compaction_displaces_caches_but_no_query),
         TEST(test_memory_budget__one_flush_at_a_time_runs_without_room),
         TEST(test_memory_budget__the_estimate_of_a_flush_leaves_room_for_small_queries),

@@ -187,7 +187,7 @@ enum tide_err tide_query_memory_explain(const struct tide_query_limits *limits, 
                          "%s has too little memory for this query: it held %.1f MiB, and the "
                          "process needs %.0f MiB of %.0f for other purposes than queries. Select "
                          "fewer series, or add memory",
-                         process, mib(atomic_load(&limits->memory_peak_bytes)),
+                         process, mib(limits->memory_peak_bytes + limits->consumer->asked_bytes),
                          mib(stats.pinned_bytes), mib(stats.capacity_bytes));
 }
 

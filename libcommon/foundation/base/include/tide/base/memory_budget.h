@@ -87,6 +87,8 @@ struct tide_memory_consumer {
     enum tide_memory_priority priority;
     _Atomic int verdict; /* An enum tide_memory_verdict: why it was canceled. */
     _Atomic bool *canceled;
+    uint64_t serial;              /* No other consumer of this process has had it. */
+    _Atomic uint64_t asked_bytes; /* The sum of all calls of tide_memory_reserve_here(). */
 };
 
 enum tide_memory_verdict {
@@ -128,5 +130,17 @@ enum tide_memory_verdict tide_memory_verdict(const struct tide_memory_consumer *
  * query, if it would take the process beyond TIDE_MEMORY_RULES_PERCENT. So code that allocates
  * without a reservation cannot get the process killed. */
 struct tide_memory_consumer *tide_memory_work_for(struct tide_memory_consumer *consumer);
+
+/* What an object has reserved for a query that it may outlive. A zeroed one holds nothing. */
+struct tide_memory_reservation {
+    uint64_t serial, bytes;
+};
+
+/* Reserves memory that a library may take in small steps, if the calling thread works for a query.
+ * The first few MiB of a query are free, as the margins cover them. Returns false if it is refused,
+ * and then cancels the query. */
+bool tide_memory_reserve_here(uint64_t bytes, struct tide_memory_reservation *out);
+/* Releases it if the calling thread works for the same query. Otherwise the end of that does. */
+void tide_memory_release_here(struct tide_memory_reservation reservation);
 
 #endif
