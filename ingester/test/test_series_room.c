@@ -30,7 +30,7 @@ static struct {
     struct room_facts facts;
     struct group groups[GROUPS_MAX];
     uint32_t group_count, live, ended, work;
-    const struct refusal *cause;
+    struct refusal *cause;
 } node;
 
 static int setup(void **unused)

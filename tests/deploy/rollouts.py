@@ -78,7 +78,8 @@ def check_samples(tide, pods):
     """Each series of a pod must have a sample for each of its scrapes, except a last one that was canceled."""
     counts = {pod.decode(): count for pod, count in pods.server.scrapes.items()}
     stored = wait_until(lambda: floods.values(tide, "max_over_time(scrapes[1h])"))
-    assert all(stored.get(pod, 0) >= count - 1 for pod, count in counts.items()), "scrapes are missing"
+    missing = {pod: (stored.get(pod), count) for pod, count in counts.items() if stored.get(pod, 0) < count - 1}
+    assert not missing, f"scrapes are missing: {missing}"
     for metric in range(20):
         query = f"sum by (instance) (count_over_time(m{metric}[1h]))"
         samples = wait_until(lambda query=query: floods.values(tide, query))
@@ -109,6 +110,8 @@ def run(sender, ingesters, options):
             flush=True,
         )
         assert all(process.alive() for process in processes), "a process was killed"
+        refused = after['tide_distributor_samples_total{outcome="refused"}']
+        assert refused == 0, f"{refused:.0f} samples were refused"
         check_samples(tide, pods)
         alerts = floods.result_of(
             tide, 'count_over_time(ALERTS{alertstate="firing",severity="critical"}[1h])', "_tidemark"

@@ -42,8 +42,6 @@ void tide__flush_await_replicas(struct tide_ingester *ingester, uint32_t id);
 
 /* Notes that a sender has offered a push whose newest item is late_ms old. */
 void tide__senders_note(struct tide_ingester *ingester, int64_t now_ms, int64_t late_ms);
-/* Forgets all pushes, so that nobody is behind until the next one. */
-void tide__senders_forget(struct tide_ingester *ingester);
 /* Returns how long before now_ms the time is up to which the slowest sender has got. */
 int64_t tide__senders_behind_ms(const struct tide_ingester *ingester, int64_t now_ms);
 

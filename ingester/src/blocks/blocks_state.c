@@ -21,7 +21,6 @@ enum tide_err tide__blocks_new(struct tide_ingester *ingester)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&ingester->blocks->sizes.lock, NULL);
     pthread_mutex_init(&ingester->blocks->census.lock, NULL);
-    pthread_mutex_init(&ingester->blocks->progress_lock, NULL);
     ingester->listeners.evicting = tide__census_note_eviction;
     ingester->listeners.retention_applied = wake_size_retention;
     ingester->listeners.blocks_changed = wake_recent_blocks;
@@ -40,6 +39,5 @@ void tide__blocks_free(struct tide_ingester *ingester)
     tide_map_clear(&blocks->sizes.tenant_sizes, tide_mem_free);
     pthread_mutex_destroy(&blocks->sizes.lock);
     pthread_mutex_destroy(&blocks->census.lock);
-    pthread_mutex_destroy(&blocks->progress_lock);
     tide_mem_free(blocks);
 }

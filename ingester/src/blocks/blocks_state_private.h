@@ -18,10 +18,19 @@ struct low_water {
     uint64_t bytes, before_bytes;
 };
 
+/* Times are monotonic. A zeroed struct has seen no push. */
+struct sender_progress {
+    int64_t noted_ms; /* This is the time of the last push. */
+    int64_t period_began_ms;
+    int64_t late_ms,
+        late_before_ms; /* The most that a push was late in this period and the last. */
+};
+
 /* See census.c. Times are monotonic. */
 struct census_state {
-    pthread_mutex_t lock; /* Guards the next four fields. No lock is taken while it is held. */
+    pthread_mutex_t lock; /* Guards the next five fields. No lock is taken while it is held. */
     struct series_room room;
+    struct sender_progress progress;
     bool is_running;
     int64_t taken_ms; /* 0: one is due. */
     uint32_t percent; /* That of the pinned memory then. */
@@ -52,32 +61,22 @@ struct eviction {
     int64_t short_since_ms;
 };
 
-/* Times are monotonic. A zeroed struct has seen no push. */
-struct sender_progress {
-    int64_t noted_ms; /* This is the time of the last push. */
-    int64_t period_began_ms;
-    int64_t late_ms,
-        late_before_ms; /* The most that a push was late in this period and the last. */
-};
-
 struct recent_blocks {
     struct tide_worker *_Atomic worker;
     struct tide_map blocks; /* Those of the last round. For the worker alone. */
 };
 
 struct blocks_state {
-    struct flusher *flusher;
+    struct flusher *flusher;     /* NULL: everything stays in memory. */
+    struct migration *migration; /* The same. */
     /* Requested flushes do not wait for an HA replica that has been silent since before this time.
      */
-    _Atomic int64_t away_before_ms; /* NULL: everything stays in memory. */
-    struct migration *migration;    /* The same. */
+    _Atomic int64_t away_before_ms;
     struct autovacuum *autovacuum;
     struct size_retention sizes;
     struct recent_blocks recent;
     struct census_state census;
     struct eviction eviction;
-    pthread_mutex_t progress_lock; /* Guards the next field. No lock is taken while it is held. */
-    struct sender_progress progress;
     struct dirty_tracker checkpoint_dirty; /* Guarded by the ingester's lock. */
     _Atomic uint32_t copy_err; /* See tide__migration_error(). Relaxed: it is for reports. */
 };

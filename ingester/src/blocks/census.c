@@ -296,9 +296,6 @@ struct census tide__census_get(struct tide_ingester *ingester, const struct room
     if (is_due_locked(state, facts)) {
         state->is_running = true;
         pthread_mutex_unlock(&state->lock);
-        /* Nobody looks at pushes while memory is plentiful, and that must not count as silence. */
-        if (facts->memory.pressure < TIDE_PRESSURE_MODERATE && !facts->awaits_evicted)
-            tide__senders_forget(ingester);
         take(ingester, facts);
         pthread_mutex_lock(&state->lock);
         state->is_running = false;

@@ -7,7 +7,6 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
-#include "tide/base/compare.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
@@ -90,39 +89,26 @@ bool tide__eviction_is_stuck(const struct tide_ingester *ingester)
     return since_ms != 0 && tide_clock_mono_ms() - since_ms >= STUCK_MS;
 }
 
-/* Gets the other nodes that lead replicas of this one, once for each replica. Returns their count.
- */
-static size_t list_leaders(struct tide_ingester *ingester, uint32_t out[TIDE_SHARDS_MAX])
-{
-    const struct tide_ingester_cluster *cluster = &ingester->cluster;
-    size_t count = 0;
-
-    for (uint32_t id = 0; id < ingester->shard_count; id++) {
-        const uint32_t node = cluster->leader(cluster->context, id);
-
-        if (node != 0 && node != cluster->node && tide__history_holds(ingester, id))
-            out[count++] = node;
-    }
-    return count;
-}
-
+/* Asks each other node that leads a replica of this one. */
 static void ask_leaders(struct tide_ingester *ingester, enum eviction_kind kind)
 {
-    uint32_t nodes[TIDE_SHARDS_MAX];
-    const size_t count = ingester->cluster.evict == NULL ? 0 : list_leaders(ingester, nodes);
+    const struct tide_ingester_cluster *cluster = &ingester->cluster;
+    uint32_t asked[TIDE_SHARDS_MAX];
+    size_t count = 0;
 
-    tide_sort(nodes, count, sizeof(*nodes), tide_compare_u32);
-    for (size_t i = 0; i < count; i++) {
-        struct tide_diag diag = {{0}};
-        enum tide_err err;
+    for (uint32_t id = 0; cluster->evict != NULL && id < ingester->shard_count; id++) {
+        const uint32_t node = cluster->leader(cluster->context, id);
+        bool is_due = node != 0 && node != cluster->node && tide__history_holds(ingester, id);
 
-        if (i > 0 && nodes[i] == nodes[i - 1])
+        for (size_t i = 0; is_due && i < count; i++)
+            is_due = asked[i] != node;
+        if (!is_due)
             continue;
-        err =
-            ingester->cluster.evict(ingester->cluster.context, nodes[i], kind != EVICT_ALL, &diag);
+        asked[count++] = node;
+        const enum tide_err err = cluster->evict(cluster->context, node, kind != EVICT_ALL, NULL);
         tide_log(kind == EVICT_ALL ? TIDE_LOG_WARN : TIDE_LOG_DEBUG, "ingester",
                  "memory is short; asked another leader to evict its series", "node=%u result=%s",
-                 nodes[i], tide_err_name(err));
+                 node, tide_err_name(err));
     }
 }
 
@@ -157,8 +143,6 @@ struct eviction_run tide__eviction_update(struct tide_ingester *ingester)
         return eviction->run;
     if (room.memory.pressure >= TIDE_PRESSURE_MODERATE || room.awaits_evicted)
         facts.census = tide__census_get(ingester, &room);
-    else
-        tide__senders_forget(ingester);
     facts.behind_ms = tide__senders_behind_ms(ingester, room.now_ms);
     own = tide__eviction_choose(&facts);
     if (own >= EVICT_ENDED)

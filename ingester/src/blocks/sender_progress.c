@@ -42,30 +42,25 @@ int64_t tide__progress_behind_ms(const struct sender_progress *progress, int64_t
 
 void tide__senders_note(struct tide_ingester *ingester, int64_t now_ms, int64_t late_ms)
 {
-    struct blocks_state *blocks = ingester->blocks;
+    struct census_state *census = &ingester->blocks->census;
 
-    pthread_mutex_lock(&blocks->progress_lock);
-    tide__progress_note(&blocks->progress, now_ms, late_ms);
-    pthread_mutex_unlock(&blocks->progress_lock);
-}
-
-void tide__senders_forget(struct tide_ingester *ingester)
-{
-    struct blocks_state *blocks = ingester->blocks;
-
-    pthread_mutex_lock(&blocks->progress_lock);
-    blocks->progress = (struct sender_progress){.noted_ms = 0};
-    pthread_mutex_unlock(&blocks->progress_lock);
+    pthread_mutex_lock(&census->lock);
+    tide__progress_note(&census->progress, now_ms, late_ms);
+    pthread_mutex_unlock(&census->lock);
 }
 
 int64_t tide__senders_behind_ms(const struct tide_ingester *ingester, int64_t now_ms)
 {
-    struct blocks_state *blocks = ingester->blocks;
+    struct census_state *census = &ingester->blocks->census;
+    const bool is_plentiful = tide__memory(ingester).pressure < TIDE_PRESSURE_MODERATE;
     int64_t behind_ms;
 
-    pthread_mutex_lock(&blocks->progress_lock);
-    behind_ms = tide__progress_behind_ms(&blocks->progress, now_ms);
-    pthread_mutex_unlock(&blocks->progress_lock);
+    pthread_mutex_lock(&census->lock);
+    /* Nobody looks at pushes while memory is plentiful, and that must not count as silence. */
+    if (is_plentiful && census->live_evicted_ms == 0)
+        census->progress = (struct sender_progress){0};
+    behind_ms = tide__progress_behind_ms(&census->progress, now_ms);
+    pthread_mutex_unlock(&census->lock);
     return behind_ms;
 }
 

@@ -67,20 +67,14 @@ static size_t column_of(uint64_t set, size_t row)
     return (set >> (32 * row)) % SKETCH_COLUMNS;
 }
 
-static void add_to_sets(struct set_sizes *sizes, const struct tide_series_profile *series,
-                        const struct sets *sets, uint64_t bytes)
-{
-    for (enum set_scope scope = 0; scope < SCOPE_NODE; scope++)
-        for (size_t row = 0; has_set(series, scope) && row < SKETCH_ROWS; row++)
-            sizes->bytes[row][column_of(sets->of[scope], row)] += bytes;
-}
-
 void tide__set_sizes_add(struct set_sizes *sizes, struct tide_slice tenant,
                          const struct tide_series_profile *series, uint64_t bytes)
 {
     const struct sets sets = sets_of(tenant, series);
 
-    add_to_sets(sizes, series, &sets, bytes);
+    for (enum set_scope scope = 0; scope < SCOPE_NODE; scope++)
+        for (size_t row = 0; has_set(series, scope) && row < SKETCH_ROWS; row++)
+            sizes->bytes[row][column_of(sets.of[scope], row)] += bytes;
 }
 
 static uint64_t growth_of(const struct series_room *room, uint64_t set)
@@ -198,16 +192,6 @@ static bool is_used_up(const struct series_room *room, const struct room_facts *
 
 /* ---- Refusals ---- */
 
-static struct refusal_name name_of(struct tide_slice text)
-{
-    const struct tide_slice cut = tide_slice_cut_utf8(text, REFUSAL_NAME_BYTES_MAX);
-    struct refusal_name name = {.len = cut.len};
-
-    if (cut.len > 0)
-        memcpy(name.bytes, cut.ptr, cut.len);
-    return name;
-}
-
 /* Returns the current refusal of a set; or else a free place; or else that of the node. */
 static struct refusal *place_of(struct series_room *room, uint64_t set, int64_t now_ms)
 {
@@ -222,32 +206,19 @@ static struct refusal *place_of(struct series_room *room, uint64_t set, int64_t 
     return place;
 }
 
-static const struct refusal *note_refusal(struct series_room *room, const struct room_facts *facts,
-                                          struct tide_slice tenant,
-                                          const struct tide_series_profile *series,
-                                          enum set_scope scope, uint64_t set)
+static struct refusal *note_refusal(struct series_room *room, const struct room_facts *facts,
+                                    enum set_scope scope, uint64_t set)
 {
     const bool is_blamed =
         growth_of(room, set) >= facts->memory.series_reserve_bytes / BLAMED_RESERVE_PART;
     struct refusal *refusal = is_blamed ? place_of(room, set, facts->now_ms) : &room->refusals[0];
 
     TIDE_CODE_PROBE("memory: a new series is refused for good");
-    if (tide__refusal_is_current(refusal, facts->now_ms))
-        refusal->last_ms = facts->now_ms;
-    else if (refusal == &room->refusals[0])
-        *refusal = (struct refusal){
-            .scope = SCOPE_NODE, .first_ms = facts->now_ms, .last_ms = facts->now_ms};
-    else
-        *refusal = (struct refusal){.scope = scope,
+    if (!tide__refusal_is_current(refusal, facts->now_ms))
+        *refusal = (struct refusal){.scope = refusal == &room->refusals[0] ? SCOPE_NODE : scope,
                                     .set = set,
-                                    .first_ms = facts->now_ms,
-                                    .last_ms = facts->now_ms,
-                                    .tenant = name_of(tenant),
-                                    .origin_label = name_of(series->origin.name),
-                                    .origin = name_of(series->origin.value),
-                                    .namespace = name_of(series->namespace),
-                                    .target = name_of(series->target),
-                                    .metric = name_of(series->metric)};
+                                    .first_ms = facts->now_ms};
+    refusal->last_ms = facts->now_ms;
     return refusal;
 }
 
@@ -275,11 +246,10 @@ static enum set_scope find_full_set(const struct series_room *room, const struct
 }
 
 /* Returns the current refusal of a set of a series, or NULL. */
-static const struct refusal *find_refused_set(const struct series_room *room, struct sets sets,
-                                              int64_t now_ms)
+static struct refusal *find_refused_set(struct series_room *room, struct sets sets, int64_t now_ms)
 {
     for (size_t i = 1; i < NAMED_SETS_MAX; i++) {
-        const struct refusal *refusal = &room->refusals[i];
+        struct refusal *refusal = &room->refusals[i];
 
         if (tide__refusal_is_current(refusal, now_ms) && refusal->set == sets.of[refusal->scope])
             return refusal;
@@ -301,8 +271,7 @@ static enum tide_err admit_backfill(const struct series_room *room, const struct
 
 static enum tide_err admit_live(struct series_room *room, const struct room_facts *facts,
                                 struct tide_slice tenant,
-                                const struct tide_series_candidate *series,
-                                const struct refusal **cause)
+                                const struct tide_series_candidate *series, struct refusal **cause)
 {
     const struct tide_memory_decision *memory = &facts->memory;
     const struct sets sets = sets_of(tenant, &series->profile);
@@ -316,7 +285,7 @@ static enum tide_err admit_live(struct series_room *room, const struct room_fact
     if (full != SCOPE_NODE && find_refused_set(room, sets, facts->now_ms) == NULL)
         full = find_full_set(room, facts, series, &sets, false);
     if (full != SCOPE_NODE) {
-        *cause = note_refusal(room, facts, tenant, &series->profile, full, sets.of[full]);
+        *cause = note_refusal(room, facts, full, sets.of[full]);
         return TIDE_ERR_MEMORY_LIMIT;
     }
     if ((series->kind == TIDE_CANDIDATE_DERIVED ? memory->write_room_bytes
@@ -325,13 +294,13 @@ static enum tide_err admit_live(struct series_room *room, const struct room_fact
         return TIDE_ERR_MEMORY_SHORT;
     admitted->second = facts->now_ms / 1000;
     admitted->bytes += bytes;
-    add_to_sets(&admitted->sizes, &series->profile, &sets, bytes);
+    tide__set_sizes_add(&admitted->sizes, tenant, &series->profile, bytes);
     return TIDE_OK;
 }
 
 enum tide_err tide__room_admit(struct series_room *room, const struct room_facts *facts,
                                struct tide_slice tenant, const struct tide_series_candidate *series,
-                               const struct refusal **cause)
+                               struct refusal **cause)
 {
     TIDE_ASSERT(facts->now_ms > 0 && facts->memory.write_limit_bytes > 0);
     *cause = NULL;

@@ -15,8 +15,6 @@
 #define SKETCH_COLUMNS 2048u
 /* Further refused sets are not named. */
 #define NAMED_SETS_MAX 32u
-/* Names are cut to this length, so that all of them fit into a response. */
-#define REFUSAL_NAME_BYTES_MAX 64u
 
 /* The sets that a series belongs to, from the narrowest on. */
 enum set_scope {
@@ -44,18 +42,12 @@ struct census {
     uint32_t replicas_per_leader;
 };
 
-struct refusal_name {
-    uint8_t bytes[REFUSAL_NAME_BYTES_MAX];
-    size_t len;
-};
-
 /* A set whose new series have been refused for good. */
 struct refusal {
     enum set_scope scope;
     uint64_t set;
     int64_t first_ms, last_ms; /* last_ms is 0 if the place is free. */
-    /* These are taken from the first series that was refused. */
-    struct refusal_name tenant, origin_label, origin, namespace, target, metric;
+    char labels[768];          /* Those of its metric. room_report.c sets them. */
 };
 
 /* A zeroed struct is that of a node without series. */
@@ -90,7 +82,7 @@ void tide__room_update(struct series_room *room, const struct room_facts *facts,
  * sender should try again; or TIDE_ERR_MEMORY_LIMIT, and sets *cause until the next call. */
 enum tide_err tide__room_admit(struct series_room *room, const struct room_facts *facts,
                                struct tide_slice tenant, const struct tide_series_candidate *series,
-                               const struct refusal **cause);
+                               struct refusal **cause);
 /* Returns how many live series like the present ones a node has room to replace all at once. */
 uint64_t tide__series_capacity(const struct census *census, uint64_t write_limit_bytes);
 
@@ -98,11 +90,6 @@ uint64_t tide__series_capacity(const struct census *census, uint64_t write_limit
 static inline bool tide__refusal_is_current(const struct refusal *refusal, int64_t now_ms)
 {
     return refusal->last_ms != 0 && now_ms - refusal->last_ms < TIDE__ACTIVE_MS;
-}
-
-static inline struct tide_slice tide__refusal_name(const struct refusal_name *name)
-{
-    return (struct tide_slice){name->bytes, name->len};
 }
 
 #endif

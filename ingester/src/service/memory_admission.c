@@ -7,17 +7,15 @@
 #include "service_state_private.h"
 
 #include "tide/base/code_probe.h"
-#include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/tenant/tenant.h"
 
 /* If the pressure is critical even without the running work, a tenant may push one part in
  * TENANT_RATE_PART of the reserve for series in each TENANT_RATE_MS. That is several times what
  * scrapes need, but keeps a backlog of one tenant from filling the memory before a flush has ended.
- * Tenants share counters by their hash. */
+ */
 #define TENANT_RATE_MS 5000
 #define TENANT_RATE_PART 16u
-#define TENANT_RATE_COUNTERS 256u
 /* Rules do not wait for a sender that is further behind, because its clock is probably wrong. */
 #define HELD_UP_MS_MAX (INT64_C(5) * 60 * 1000)
 
@@ -25,35 +23,6 @@ TIDE_COUNTER(partly_refused, "tide_ingester_pushes_memory_limited_total", "rejec
              "Pushes rejected in whole or in part because of the memory limit.");
 TIDE_COUNTER(refused, "tide_ingester_pushes_memory_limited_total", "rejected=\"all\"",
              "Pushes rejected in whole or in part because of the memory limit.");
-
-struct admission {
-    _Atomic int64_t refused_ms; /* When it last refused anything; 0: never. Relaxed: a hint. */
-
-    pthread_mutex_t lock; /* Guards the other fields. No lock is taken while it is held. */
-    int64_t rate_since_ms;
-    uint64_t pushed_bytes[TENANT_RATE_COUNTERS];
-};
-
-enum tide_err tide__admission_new(struct tide_ingester *ingester)
-{
-    struct admission *admission = tide_mem_new(sizeof(*admission));
-
-    if (admission == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    pthread_mutex_init(&admission->lock, NULL);
-    ingester->service->admission = admission;
-    return TIDE_OK;
-}
-
-void tide__admission_free(struct tide_ingester *ingester)
-{
-    struct admission *admission = ingester->service->admission;
-
-    if (admission == NULL)
-        return;
-    pthread_mutex_destroy(&admission->lock);
-    tide_mem_free(admission);
-}
 
 /* ---- New series ---- */
 
@@ -63,25 +32,23 @@ static bool decide(struct tide_ingester *ingester, const struct room_facts *fact
                    struct tide_slice tenant, struct tide_admission *push, struct tide_buf *refusal)
 {
     struct series_room *room = tide__room_lock(ingester);
-    struct refusal first = {.last_ms = 0};
-    bool waits = false;
+    bool is_refused = false;
 
     for (uint32_t i = 0; i < push->series_count; i++) {
         struct tide_series_candidate *series = &push->series[i];
-        const struct refusal *cause;
+        struct refusal *cause;
 
         series->why = tide__room_admit(room, facts, tenant, series, &cause);
-        waits = waits || series->why == TIDE_ERR_MEMORY_SHORT;
-        if (cause != NULL && first.last_ms == 0)
-            first = *cause;
+        is_refused = is_refused || series->why != TIDE_OK;
+        if (series->why == TIDE_ERR_MEMORY_SHORT)
+            tide__eviction_note_waiting(ingester, facts->now_ms);
+        if (cause != NULL && cause->labels[0] == '\0')
+            tide__refusal_label(cause, tenant, &series->profile);
+        if (cause != NULL && refusal->len == 0)
+            tide__refusal_explain(cause->scope, &series->profile, refusal);
     }
     tide__room_unlock(ingester);
-
-    if (waits)
-        tide__eviction_note_waiting(ingester, facts->now_ms);
-    if (first.last_ms != 0)
-        tide__refusal_explain(&first, refusal);
-    return waits || first.last_ms != 0;
+    return is_refused;
 }
 
 /* Has the signal describe the series of a push. Errors: those of `describe`;
@@ -136,7 +103,7 @@ static enum tide_err admit_series(struct tide_shard *shard, const struct room_fa
                                   struct tide_slice tenant, struct write *write,
                                   struct admitted *out)
 {
-    struct admission *admission = shard->ingester->service->admission;
+    struct admission *admission = &shard->ingester->service->admission;
     struct tide_admission push = {.push = tide_buf_view(&write->bytes), .arena = tide_arena_new(0)};
     struct tide_buf refusal = {0};
     enum tide_err err =
@@ -154,30 +121,25 @@ static enum tide_err admit_series(struct tide_shard *shard, const struct room_fa
 
 /* ---- Whole pushes ---- */
 
-/* Counts bytes that a tenant pushes, and returns whether it was within its rate before them. */
-static bool count_pushed(struct admission *admission, const struct room_facts *facts,
-                         uint64_t tenant_hash, uint64_t bytes)
+/* Returns the count of what a tenant has pushed in the present period. */
+static _Atomic uint64_t *pushed_by(struct admission *admission, struct tide_slice tenant,
+                                   int64_t now_ms)
 {
-    uint64_t *pushed_bytes = &admission->pushed_bytes[tenant_hash % TENANT_RATE_COUNTERS];
-    bool is_within;
+    struct tenant_rate *rate =
+        &admission->rates[tide_hash_keyed(tenant) % (sizeof(admission->rates) / sizeof(*rate))];
+    const int64_t period = now_ms / TENANT_RATE_MS;
 
-    pthread_mutex_lock(&admission->lock);
-    if (facts->now_ms - admission->rate_since_ms >= TENANT_RATE_MS) {
-        memset(admission->pushed_bytes, 0, sizeof(admission->pushed_bytes));
-        admission->rate_since_ms = facts->now_ms;
-    }
-    is_within = *pushed_bytes < facts->memory.series_reserve_bytes / TENANT_RATE_PART;
-    *pushed_bytes += bytes;
-    pthread_mutex_unlock(&admission->lock);
-    return is_within;
+    if (atomic_exchange_explicit(&rate->period, period, memory_order_relaxed) != period)
+        atomic_store_explicit(&rate->bytes, 0, memory_order_relaxed);
+    return &rate->bytes;
 }
 
 /* Makes the rules of a tenant wait for the sender of a push, if this node may be holding it up. */
 static void hold_rules(struct tide_shard *shard, const struct write *write,
                        struct tide_slice tenant, const struct room_facts *facts)
 {
-    const int64_t refused_ms = atomic_load_explicit(
-        &shard->ingester->service->admission->refused_ms, memory_order_relaxed);
+    const int64_t refused_ms =
+        atomic_load_explicit(&shard->ingester->service->admission.refused_ms, memory_order_relaxed);
     struct shard_state *state;
     struct head *head;
 
@@ -228,12 +190,12 @@ bool tide__is_own_push(const struct tide_ingester *ingester, struct tide_slice p
 
 enum tide_err tide__admit(struct tide_shard *shard, struct write *write, struct admitted *out)
 {
-    struct admission *admission = shard->ingester->service->admission;
+    struct admission *admission = &shard->ingester->service->admission;
     const struct tide_signal *signal = write->signal;
     const struct room_facts facts = tide__room_facts(shard->ingester);
     const bool is_critical = facts.memory.series_room_after_work_bytes == 0;
     struct tide_slice tenant;
-    uint64_t tenant_hash;
+    _Atomic uint64_t *pushed;
     bool has_series;
     enum tide_err err = TIDE_OK;
 
@@ -245,8 +207,8 @@ enum tide_err tide__admit(struct tide_shard *shard, struct write *write, struct 
         !signal->pushes->peek(tide_buf_view(&write->bytes), &tenant, &has_series))
         return TIDE_OK;
     note_progress(shard, write, tenant, &facts);
-    tenant_hash = tide_hash_keyed(tenant); /* The name goes with the bytes of the write. */
-    if (is_critical && !count_pushed(admission, &facts, tenant_hash, 0)) {
+    pushed = pushed_by(admission, tenant, facts.now_ms);
+    if (is_critical && *pushed >= facts.memory.series_reserve_bytes / TENANT_RATE_PART) {
         TIDE_CODE_PROBE("memory: a push of a busy tenant is refused");
         tide_metric_add(&refused, 1);
         atomic_store_explicit(&admission->refused_ms, facts.now_ms, memory_order_relaxed);
@@ -255,6 +217,6 @@ enum tide_err tide__admit(struct tide_shard *shard, struct write *write, struct 
     if (has_series && signal->admission != NULL)
         err = admit_series(shard, &facts, tenant, write, out);
     if (is_critical && err == TIDE_OK)
-        (void)count_pushed(admission, &facts, tenant_hash, write->bytes.len);
+        *pushed += write->bytes.len;
     return err;
 }

@@ -4,90 +4,77 @@
 #include "tide/base/metrics.h"
 #include "tide/base/text.h"
 
-static void print_name(struct tide_buf *out, const char *before, const struct refusal_name *name)
+#include <stdio.h>
+
+/* Names are cut to this length, so that all of them fit into a response. */
+#define NAME_BYTES_MAX 64u
+
+static void print_name(struct tide_buf *out, const char *before, struct tide_slice name)
 {
     tide_buf_str(out, before);
-    tide_buf_escaped(out, tide__refusal_name(name));
+    tide_buf_escaped(out, tide_slice_cut_utf8(name, NAME_BYTES_MAX));
 }
 
-void tide__refusal_explain(const struct refusal *refusal, struct tide_buf *out)
+void tide__refusal_explain(enum set_scope scope, const struct tide_series_profile *series,
+                           struct tide_buf *out)
 {
     tide_buf_str(out, tide_err_text(TIDE_ERR_MEMORY_LIMIT));
-    switch (refusal->scope) {
-    case SCOPE_ORIGIN_METRIC:
-    case SCOPE_TARGET:
-    case SCOPE_ORIGIN:
-        print_name(out, "; those of ", &refusal->origin_label);
-        print_name(out, "=\"", &refusal->origin);
-        if (refusal->namespace.len > 0)
-            print_name(out, "\" in the namespace \"", &refusal->namespace);
-        if (refusal->scope == SCOPE_TARGET)
-            print_name(out, "\" at the instance \"", &refusal->target);
+    if (scope <= SCOPE_ORIGIN) {
+        print_name(out, "; those of ", series->origin.name);
+        print_name(out, "=\"", series->origin.value);
+        if (series->namespace.len > 0)
+            print_name(out, "\" in the namespace \"", series->namespace);
+        if (scope == SCOPE_TARGET)
+            print_name(out, "\" at the instance \"", series->target);
         print_name(out,
-                   refusal->scope == SCOPE_ORIGIN_METRIC
-                       ? "\" have grown most, by the metric "
-                       : "\" have grown most, for example by the metric ",
-                   &refusal->metric);
-        break;
-    case SCOPE_METRIC:
-        print_name(out, "; those of the metric ", &refusal->metric);
+                   scope == SCOPE_ORIGIN_METRIC ? "\" have grown most, by the metric "
+                                                : "\" have grown most, for example by the metric ",
+                   series->metric);
+    } else if (scope == SCOPE_METRIC) {
+        print_name(out, "; those of the metric ", series->metric);
         tide_buf_str(out, " have grown most");
-        break;
-    case SCOPE_TENANT:
+    } else if (scope == SCOPE_TENANT) {
         tide_buf_str(out, "; those of this tenant have grown most");
-        break;
-    case SCOPE_NODE:
-        break;
     }
 }
 
-static void print_labels(const struct refusal *refusal, struct tide_buf *out)
+void tide__refusal_label(struct refusal *refusal, struct tide_slice tenant,
+                         const struct tide_series_profile *series)
 {
-    static const struct refusal_name none;
-    const bool has_origin = refusal->scope <= SCOPE_ORIGIN;
+    const struct tide_series_profile none = {0};
+    const struct tide_series_profile *origin = refusal->scope <= SCOPE_ORIGIN ? series : &none;
+    struct tide_buf text = {0};
 
-    print_name(out, "tenant=\"", &refusal->tenant);
-    print_name(out, "\",origin_label=\"", has_origin ? &refusal->origin_label : &none);
-    print_name(out, "\",origin=\"", has_origin ? &refusal->origin : &none);
-    print_name(out, "\",origin_namespace=\"", has_origin ? &refusal->namespace : &none);
-    print_name(out, "\",metric=\"", refusal->scope == SCOPE_TENANT ? &none : &refusal->metric);
-    tide_buf_str(out, "\"");
-}
-
-/* Returns whether an earlier refusal is exported with the same labels. */
-static bool is_repeated(const struct tide_buf labels[NAMED_SETS_MAX], size_t index)
-{
-    for (size_t i = 0; i < index; i++)
-        if (tide_slice_eq(tide_buf_view(&labels[i]), tide_buf_view(&labels[index])))
-            return true;
-    return false;
+    print_name(&text, "tenant=\"", refusal->scope == SCOPE_NODE ? none.metric : tenant);
+    print_name(&text, "\",origin_label=\"", origin->origin.name);
+    print_name(&text, "\",origin=\"", origin->origin.value);
+    print_name(&text, "\",origin_namespace=\"", origin->namespace);
+    print_name(&text, "\",metric=\"", refusal->scope < SCOPE_TENANT ? series->metric : none.metric);
+    if (!text.failed)
+        snprintf(refusal->labels, sizeof(refusal->labels), "%.*s\"",
+                 TIDE_SLICE_ARGS(tide_buf_view(&text)));
+    tide_buf_deinit(&text);
 }
 
 static void collect_refusals(struct tide_ingester *ingester, int64_t now_ms, struct tide_buf *out)
 {
     static const char name[] = "tide_ingester_series_shortage_seconds";
-    const struct series_room *room = tide__room_lock(ingester);
-    struct refusal refusals[NAMED_SETS_MAX];
-    struct tide_buf labels[NAMED_SETS_MAX] = {{0}};
-
-    for (size_t i = 0; i < NAMED_SETS_MAX; i++)
-        refusals[i] = room->refusals[i];
-    tide__room_unlock(ingester);
+    const struct refusal *refusals = tide__room_lock(ingester)->refusals;
 
     tide_metrics_family(out, name, "gauge",
                         "How long new series have been refused for lack of memory, by whose they "
                         "are.");
-    for (size_t i = 0; i < NAMED_SETS_MAX; i++) {
-        if (!tide__refusal_is_current(&refusals[i], now_ms))
-            continue;
-        print_labels(&refusals[i], &labels[i]);
-        tide_buf_byte(&labels[i], 0);
-        if (!labels[i].failed && !is_repeated(labels, i))
-            tide_metrics_sample(out, name, (const char *)labels[i].ptr,
-                                (double)(now_ms - refusals[i].first_ms) / 1000);
+    for (const struct refusal *one = refusals; one < refusals + NAMED_SETS_MAX; one++) {
+        bool is_shown = tide__refusal_is_current(one, now_ms) && one->labels[0] != '\0';
+
+        /* Two sets can have the same labels. */
+        for (const struct refusal *other = refusals; is_shown && other < one; other++)
+            is_shown =
+                !tide__refusal_is_current(other, now_ms) || strcmp(one->labels, other->labels) != 0;
+        if (is_shown)
+            tide_metrics_sample(out, name, one->labels, (double)(now_ms - one->first_ms) / 1000);
     }
-    for (size_t i = 0; i < NAMED_SETS_MAX; i++)
-        tide_buf_deinit(&labels[i]);
+    tide__room_unlock(ingester);
 }
 
 void tide__room_print(struct tide_ingester *ingester, struct tide_buf *out)

@@ -48,13 +48,7 @@ TIDE_CHECK_RESULT enum tide_err tide__write_check(const struct tide_ingester *in
 
 /* ---- memory_admission.c ---- */
 
-/* Creates and frees the state of admission, which service_state.c does. */
-TIDE_CHECK_RESULT enum tide_err tide__admission_new(struct tide_ingester *ingester);
-void tide__admission_free(struct tide_ingester *ingester);
-/* These two are in room_report.c. The first writes the sentence for the sender of refused series,
- * and the second the metrics of an ingester. */
-struct refusal;
-void tide__refusal_explain(const struct refusal *refusal, struct tide_buf *out);
+/* Prints the metrics of room_report.c. */
 void tide__room_print(struct tide_ingester *ingester, struct tide_buf *out);
 
 /* Who gets the result of an admitted push. */

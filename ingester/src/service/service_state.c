@@ -7,7 +7,7 @@ const size_t tide__service_part_bytes = sizeof(struct service_part);
 enum tide_err tide__service_new(struct tide_ingester *ingester)
 {
     ingester->service = tide_mem_new(sizeof(*ingester->service));
-    return ingester->service == NULL ? TIDE_ERR_NO_MEMORY : tide__admission_new(ingester);
+    return ingester->service == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 void tide__service_free(struct tide_ingester *ingester)
@@ -16,6 +16,5 @@ void tide__service_free(struct tide_ingester *ingester)
         return;
     tide__throttle_free(ingester);
     tide__comparisons_free(ingester);
-    tide__admission_free(ingester);
     tide_mem_free(ingester->service);
 }

@@ -27,10 +27,20 @@ struct wal_purge {
     uint32_t shard;  /* The next shard of the round. */
 };
 
+/* See memory_admission.c. Times are monotonic. All is relaxed, because these are hints. */
+struct admission {
+    _Atomic int64_t refused_ms; /* When it last refused anything; 0: never. */
+    /* What tenants have pushed at critical pressure. They share these by their hash. */
+    struct tenant_rate {
+        _Atomic int64_t period;
+        _Atomic uint64_t bytes;
+    } rates[256];
+};
+
 struct service_state {
     struct throttle *throttle;       /* Pushes of old samples that wait for queries. */
     struct comparisons *comparisons; /* Pushes that wait to be compared with blocks. */
-    struct admission *admission;     /* See memory_admission.c. */
+    struct admission admission;
     struct disk disk;
     struct memory_forecast memory;
     struct wal_purge purge;
@@ -57,5 +67,14 @@ struct service_part {
     struct load_history load;
     uint32_t load_epoch; /* The routing epoch in which the load was measured. */
 };
+
+/* ---- room_report.c ---- */
+
+/* Writes the sentence for the sender of a series whose set is refused. */
+void tide__refusal_explain(enum set_scope scope, const struct tide_series_profile *series,
+                           struct tide_buf *out);
+/* Sets the labels of a refusal by its first series. */
+void tide__refusal_label(struct refusal *refusal, struct tide_slice tenant,
+                         const struct tide_series_profile *series);
 
 #endif

@@ -25,53 +25,47 @@ static bool is_from_sender(struct tide_slice push)
            kind != TIDE_PUSH_GENERATED && kind != TIDE_PUSH_RAISES;
 }
 
-/* Lowers oldest_ms, which has an item for each series of the push, to the times of a column. */
-static void find_oldest(const uint32_t *refs, const int64_t *times_ms, uint32_t count,
-                        int64_t *oldest_ms)
+/* What a push has for a series that it names by its labels. */
+enum items : uint8_t { HAS_VALUE = 1, HAS_MARKER = 2, HAS_OLD_ITEM = 4 };
+
+/* Fills `items` for each series. Returns whether most items are before old_ms, which makes them a
+ * backfill. A few old items among current ones are none, because their sender must not be held up.
+ */
+static bool survey(const struct tide_push *push, int64_t old_ms, uint8_t *items)
 {
+    const uint32_t floats = push->sample_count, count = floats + push->histogram_count;
+    uint64_t old_count = 0;
+
     for (uint32_t i = 0; i < count; i++) {
-        const uint32_t at = refs[i] & ~TIDE_PUSH_NEW;
+        const bool is_float = i < floats;
+        const uint32_t ref = is_float ? push->refs[i] : push->histogram_refs[i - floats];
+        const bool is_old =
+            (is_float ? push->times_ms[i] : push->histogram_times_ms[i - floats]) < old_ms;
+        const bool is_marker = is_float && push->bits[i] == TIDE_STALE_BITS;
 
-        if (at != refs[i])
-            oldest_ms[at] = tide_min_i64(oldest_ms[at], tide_min_i64(times_ms[i], INT64_MAX - 1));
+        old_count += is_old;
+        if ((ref & TIDE_PUSH_NEW) != 0)
+            items[ref & ~TIDE_PUSH_NEW] |=
+                (is_marker ? HAS_MARKER : HAS_VALUE) | (is_old ? HAS_OLD_ITEM : 0);
     }
+    return 2 * old_count > count;
 }
 
-static uint64_t count_before(const int64_t *times_ms, uint32_t count, int64_t before_ms)
-{
-    uint64_t found = 0;
-
-    for (uint32_t i = 0; i < count; i++)
-        found += times_ms[i] < before_ms;
-    return found;
-}
-
-/* Returns the time before which the items of a push are a backfill, which waits for room without a
- * limit. A few old items among current ones are none, because their sender must not be held up. */
-static int64_t backfill_before(const struct tide_push *push, int64_t old_ms)
-{
-    const uint64_t old_count =
-        count_before(push->times_ms, push->sample_count, old_ms) +
-        count_before(push->histogram_times_ms, push->histogram_count, old_ms);
-
-    return 2 * old_count > (uint64_t)push->sample_count + push->histogram_count ? old_ms
-                                                                                : INT64_MIN;
-}
-
-/* oldest_ms is the time of the oldest item of the series, or INT64_MAX if it has none. */
-static enum tide_candidate_kind kind_of(const struct tide_admission *admission, int64_t oldest_ms,
-                                        int64_t backfill_ms)
+/* Returns the kind of a series that the head does not have. */
+static enum tide_candidate_kind kind_of(const struct tide_admission *admission, uint8_t items,
+                                        bool is_backfill)
 {
     const struct tide_push *push = admission->decoded;
 
-    if (push->states != NULL || push->rule_range != NULL || oldest_ms < backfill_ms)
+    if (push->states != NULL || push->rule_range != NULL ||
+        (is_backfill && (items & HAS_OLD_ITEM) != 0))
         return TIDE_CANDIDATE_BACKFILL;
-    if (oldest_ms == INT64_MAX)
+    if (items == 0)
         return TIDE_CANDIDATE_EXISTING;
     /* push->results would include the second pass of clients that replace their samples. */
     if (admission->push.ptr[0] == TIDE_PUSH_RULE_RESULTS || push->generated)
         return TIDE_CANDIDATE_DERIVED;
-    return TIDE_CANDIDATE_NEW;
+    return (items & HAS_VALUE) != 0 ? TIDE_CANDIDATE_NEW : TIDE_CANDIDATE_MARKER;
 }
 
 /* Estimates the memory of a series. Asking the head for each pair would make a flood expensive, so
@@ -86,49 +80,6 @@ static uint32_t estimate_bytes(struct tide_labels labels, struct tide_labels bef
     return (uint32_t)bytes; /* A push is far smaller than 4 GiB. */
 }
 
-/* Finds the new series that a push only ends. A sender that has lost a series does not know it. */
-static void find_markers(const struct tide_push *push, struct tide_series_candidate *series)
-{
-    for (uint32_t i = 0; i < push->sample_count; i++) {
-        const uint32_t at = push->refs[i] & ~TIDE_PUSH_NEW;
-
-        if (at != push->refs[i] && push->bits[i] == TIDE_STALE_BITS &&
-            series[at].kind == TIDE_CANDIDATE_NEW)
-            series[at].kind = TIDE_CANDIDATE_MARKER;
-    }
-    for (uint32_t i = 0; i < push->sample_count; i++) {
-        const uint32_t at = push->refs[i] & ~TIDE_PUSH_NEW;
-
-        if (at != push->refs[i] && push->bits[i] != TIDE_STALE_BITS &&
-            series[at].kind == TIDE_CANDIDATE_MARKER)
-            series[at].kind = TIDE_CANDIDATE_NEW;
-    }
-}
-
-static void describe_series(struct tide_admission *admission, const uint32_t *refs,
-                            const int64_t *oldest_ms)
-{
-    const struct tide_push *push = admission->decoded;
-    const int64_t backfill_ms = backfill_before(push, admission->backfill_ms);
-
-    for (uint32_t i = 0; i < push->series_count; i++) {
-        const struct tide_labels labels = push->series[i].labels;
-        const struct tide_labels before =
-            i == 0 ? (struct tide_labels){NULL, 0} : push->series[i - 1].labels;
-        struct tide_series_candidate *series = &admission->series[i];
-
-        *series = (struct tide_series_candidate){
-            .kind = refs[i] == TIDE_PUSH_NEW ? kind_of(admission, oldest_ms[i], backfill_ms)
-                                             : TIDE_CANDIDATE_EXISTING,
-            .key = tide_identity_key(push->series[i].identity)};
-        if (series->kind == TIDE_CANDIDATE_EXISTING)
-            continue;
-        series->profile = tide__series_profile(labels, admission->owner_label);
-        series->profile.bytes = estimate_bytes(labels, before);
-    }
-    find_markers(push, admission->series);
-}
-
 static enum tide_err describe(void *head, struct tide_admission *admission)
 {
     const struct tenant *tenant = head;
@@ -136,29 +87,35 @@ static enum tide_err describe(void *head, struct tide_admission *admission)
     struct tide_push *push = tide_arena_alloc(arena, sizeof(*push));
     const enum tide_err err =
         push == NULL ? TIDE_ERR_NO_MEMORY : tide_push_decode(admission->push, arena, push);
-    uint32_t *refs;
-    int64_t *oldest_ms;
+    uint32_t refs[SLICE_SERIES];
+    uint8_t *items;
+    bool is_backfill;
 
     if (err != TIDE_OK)
         return err;
     admission->decoded = push;
     admission->series_count = push->series_count;
     admission->series = tide_arena_new_array(arena, push->series_count, sizeof(*admission->series));
-    refs = tide_arena_new_array(arena, push->series_count, sizeof(*refs));
-    oldest_ms = tide_arena_new_array(arena, push->series_count, sizeof(*oldest_ms));
-    if (admission->series == NULL || refs == NULL || oldest_ms == NULL)
+    items = tide_arena_new_array(arena, push->series_count, sizeof(*items));
+    if (admission->series == NULL || items == NULL)
         return TIDE_ERR_NO_MEMORY;
 
+    is_backfill = survey(push, admission->backfill_ms, items);
     for (uint32_t i = 0; i < push->series_count; i++) {
-        refs[i] = TIDE_PUSH_NEW;
-        oldest_ms[i] = INT64_MAX;
+        const struct tide_labels labels = push->series[i].labels;
+        struct tide_series_candidate *series = &admission->series[i];
+
+        if (tenant != NULL && i % SLICE_SERIES == 0)
+            tide_head_find_all(tenant->head, &push->series[i],
+                               tide_min_u64(push->series_count - i, SLICE_SERIES), refs);
+        series->key = tide_identity_key(push->series[i].identity);
+        if (tenant != NULL && refs[i % SLICE_SERIES] != TIDE_PUSH_NEW)
+            continue;
+        series->kind = kind_of(admission, items[i], is_backfill);
+        series->profile = tide__series_profile(labels, admission->owner_label);
+        series->profile.bytes =
+            estimate_bytes(labels, i == 0 ? (struct tide_labels){0} : push->series[i - 1].labels);
     }
-    for (uint32_t i = 0; tenant != NULL && i < push->series_count; i += SLICE_SERIES)
-        tide_head_find_all(tenant->head, &push->series[i],
-                           tide_min_u64(push->series_count - i, SLICE_SERIES), &refs[i]);
-    find_oldest(push->refs, push->times_ms, push->sample_count, oldest_ms);
-    find_oldest(push->histogram_refs, push->histogram_times_ms, push->histogram_count, oldest_ms);
-    describe_series(admission, refs, oldest_ms);
     /* Nothing of it may be applied, and yet it tells rules that its sender is held up. */
     if (tenant != NULL)
         tide__observe_arrival(tenant->head, push);
