@@ -714,18 +714,15 @@ static bool takes_from_head(struct shard_state *state, const struct tide_tombsto
 }
 
 /* Errors: TIDE_END, the shard cannot keep the items; those of flush_shard(). */
-static enum tide_err keep_deleted(struct flush_job job, struct shard_state *state,
-                                  struct tide_diag *diag)
+static enum tide_err keep_deleted(struct flush_job job, struct tide_diag *diag)
 {
     struct flusher *flusher = job.shard->ingester->blocks->flusher;
     enum tide_err err;
 
     TIDE_ASSERT(job.deletion != NULL && job.deletion->signal == job.signal->id);
-    /* A deletion is the remedy for a catalog that is nearly full, so it must not need room there.
-     * Before format level 10, the copy would make the shard refuse all earlier points that replace
+    /* Before format level 10, the copy would make the shard refuse all earlier points that replace
      * others. */
-    if (tide__state_summary(state).block_count >= (size_t)TIDE__BLOCKS_MAX / 4 * 3 ||
-        (tide__flush_only_copies(&job) && tide_format() < TIDE_FORMAT_0_5))
+    if (tide__flush_only_copies(&job) && tide_format() < TIDE_FORMAT_0_5)
         return TIDE_END;
     job.cut_ms = tide__flush_only_copies(&job) ? EARLIEST_CUT_MS : INT64_MAX;
     pthread_rwlock_rdlock(&flusher->lock);
@@ -733,8 +730,7 @@ static enum tide_err keep_deleted(struct flush_job job, struct shard_state *stat
     err = flush_shard(flusher, job, diag);
     pthread_mutex_unlock(&flusher->requests[job.shard->id % REQUESTS_MAX]);
     pthread_rwlock_unlock(&flusher->lock);
-    /* A full disk keeps nothing for an undelete anyway, and the deletion may be its remedy. */
-    return err == TIDE_ERR_DISK_FULL ? TIDE_END : err;
+    return err;
 }
 
 enum tide_err tide__flush_before_deletion(struct tide_ingester *ingester, uint32_t id,
@@ -749,7 +745,7 @@ enum tide_err tide__flush_before_deletion(struct tide_ingester *ingester, uint32
     struct shard_state *state = tide__shard_state(job.shard);
 
     if (takes_from_head(state, t))
-        err = keep_deleted(job, state, &why);
+        err = keep_deleted(job, &why);
     tide__state_unref(state);
     tide__shard_release(job.shard);
     if (err == TIDE_END)
@@ -763,6 +759,7 @@ enum tide_err tide__flush_before_deletion(struct tide_ingester *ingester, uint32
                                  err == TIDE_ERR_FORBIDDEN
                              ? err
                              : TIDE_ERR_UNAVAILABLE,
-                         "shard %u: the newest data cannot be saved for an undelete: %s", id,
-                         why.text[0] != '\0' ? why.text : tide_err_text(err));
+                         "shard %u: the newest data cannot be saved for an undelete, which a "
+                         "deletion with an earlier end does not need: %s",
+                         id, why.text[0] != '\0' ? why.text : tide_err_text(err));
 }
