@@ -48,6 +48,20 @@ enum tide_err tide_bloom_add(struct tide_bloom_items *items, uint64_t item)
     return TIDE_OK;
 }
 
+size_t tide_bloom_bytes(const struct tide_bloom_items *items)
+{
+    return items->count * ITEM_BYTES < PAGE_BYTES_MIN ? PAGE_BYTES_MIN : items->count * ITEM_BYTES;
+}
+
+void tide_bloom_set(uint8_t *page, size_t page_bytes, uint64_t item)
+{
+    for (uint32_t probe = 0; probe < PROBES; probe++) {
+        const size_t bit = bit_of(item, probe, page_bytes);
+
+        page[bit / 8] |= (uint8_t)(1u << bit % 8);
+    }
+}
+
 enum tide_err tide_bloom_write(struct tide_bloom_items *items, struct tide_page_writer *file,
                                struct tide_bloom_filter *out, struct tide_diag *diag)
 {
@@ -60,19 +74,13 @@ enum tide_err tide_bloom_write(struct tide_bloom_items *items, struct tide_page_
     *out = (struct tide_bloom_filter){.pages = pages};
     if (pages == 0)
         return TIDE_OK;
-    page_bytes = bytes < PAGE_BYTES_MIN ? PAGE_BYTES_MIN : bytes / pages;
+    page_bytes = tide_bloom_bytes(items) / pages;
     bits = tide_mem_array(pages, page_bytes);
     if (bits == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < items->count; i++) {
-        uint8_t *page = bits + page_of(items->items[i], pages) * page_bytes;
-
-        for (uint32_t probe = 0; probe < PROBES; probe++) {
-            const size_t bit = bit_of(items->items[i], probe, page_bytes);
-
-            page[bit / 8] |= (uint8_t)(1u << bit % 8);
-        }
-    }
+    for (size_t i = 0; i < items->count; i++)
+        tide_bloom_set(bits + page_of(items->items[i], pages) * page_bytes, page_bytes,
+                       items->items[i]);
     for (size_t i = 0; err == TIDE_OK && i < pages; i++) {
         struct tide_extent later;
 
@@ -94,14 +102,12 @@ struct tide_extent tide_bloom_page(const struct tide_bloom_filter *filter, uint6
                                 filter->first.bytes};
 }
 
-bool tide_bloom_page_has(const struct tide_cached_page *page, uint64_t item)
+bool tide_bloom_has(struct tide_slice page, uint64_t item)
 {
-    const struct tide_slice bits = ((const struct tide_bytes_page *)page)->bytes;
-
     for (uint32_t probe = 0; probe < PROBES; probe++) {
-        const size_t bit = bit_of(item, probe, bits.len);
+        const size_t bit = bit_of(item, probe, page.len);
 
-        if ((bits.ptr[bit / 8] >> bit % 8 & 1) == 0)
+        if ((page.ptr[bit / 8] >> bit % 8 & 1) == 0)
             return false;
     }
     return true;
@@ -120,7 +126,7 @@ enum tide_err tide_bloom_test(const struct tide_block_index_reader *reader,
                          reader->diag);
     if (err != TIDE_OK)
         return err;
-    *out = tide_bloom_page_has(page, item);
+    *out = tide_bloom_has(((struct tide_bytes_page *)page)->bytes, item);
     tide_page_unref(page);
     return TIDE_OK;
 }

@@ -52,8 +52,10 @@ void tide_push_record_unref(struct tide_push_record *record)
     /* acq_rel: the thread that drops the last reference comes after all readers. */
     before = atomic_fetch_sub_explicit(&record->refs, 1, memory_order_acq_rel);
     TIDE_ASSERT(before > 0); /* Else a reference was dropped twice. */
-    if (before == 1)
-        tide_mem_free(record);
+    if (before > 1)
+        return;
+    tide_push_indexes_deinit(&record->indexes);
+    tide_mem_free(record);
 }
 
 struct tide_push_record *tide__record_of_push(struct tide_slice bytes,

@@ -24,6 +24,7 @@
 #include "terms_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/logblock/term_filter.h"
 
 /* Pages of filters that are read at once. */
 #define PREFETCH_PAGES_MAX 64u
@@ -43,6 +44,8 @@ struct candidate {
 struct pruner {
     const struct tide_block_index_reader *reader;
     struct tide_logs_selection *selection;
+    /* NULL for a block. Else each chunk stands for one of these, and the reader has no block. */
+    const struct tide_logs_term_filter *const *filters;
     struct candidate *candidates; /* Like the chunks of the selection. */
     size_t lookups;
     struct tide_buf folded;
@@ -73,8 +76,19 @@ static size_t pages_prefetch(struct pruner *p, uint64_t hash, size_t from)
     return from;
 }
 
-/* Clears the `terms` that each chunk does not have. */
-static void lookup(struct pruner *p, uint64_t hash)
+/* Returns those of `terms` that a page may have for a chunk. */
+static uint64_t terms_in(struct tide_slice page, uint32_t chunk, uint64_t hash, uint64_t terms)
+{
+    for (uint64_t left = terms; left != 0; left &= left - 1) {
+        const unsigned bit = (unsigned)__builtin_ctzll(left);
+
+        if (!tide_bloom_has(page, tide_bloom_item(hash ^ bit, chunk)))
+            terms &= ~(UINT64_C(1) << bit);
+    }
+    return terms;
+}
+
+static void lookup_in_block(struct pruner *p, uint64_t hash)
 {
     struct tide_cached_page *page = NULL;
     uint64_t offset = 0;
@@ -100,15 +114,24 @@ static void lookup(struct pruner *p, uint64_t hash)
             p->err = tide_page_load(p->reader->block, &tide_bloom_page_type, extent, &page,
                                     p->reader->diag);
         }
-        for (uint64_t left = *terms; p->err == TIDE_OK && left != 0; left &= left - 1) {
-            const unsigned bit = (unsigned)__builtin_ctzll(left);
-
-            if (!tide_bloom_page_has(page, tide_bloom_item(hash ^ bit, chunk->number)))
-                *terms &= ~(UINT64_C(1) << bit);
-        }
+        if (p->err == TIDE_OK)
+            *terms = terms_in(((struct tide_bytes_page *)page)->bytes, chunk->number, hash, *terms);
     }
     p->lookups += page != NULL;
     tide_page_unref(page);
+}
+
+/* Clears the `terms` that each chunk does not have. */
+static void lookup(struct pruner *p, uint64_t hash)
+{
+    if (p->filters == NULL) {
+        lookup_in_block(p, hash);
+        return;
+    }
+    for (size_t i = 0; i < p->selection->chunk_count; i++)
+        p->candidates[i].terms =
+            terms_in((struct tide_slice){p->filters[i]->bits, p->filters[i]->len}, 0, hash,
+                     p->candidates[i].terms);
 }
 
 /* Returns whether a leaf has a set of values that can be looked up. No index has the empty one,
@@ -271,6 +294,7 @@ static void narrow(void *context, const struct tide_predicate *leaf, enum tide_t
 
     /* A filter never knows that a leaf holds for all entries. */
     if (excluded == TIDE_TRUTH_YES || p->err != TIDE_OK ||
+        (leaf->source == TIDE_LOGS_FIELD_STREAM && p->filters != NULL) ||
         (!is_label && (leaf->op == TIDE_PREDICATE_EXISTS || leaf->text_count > LOOKUPS_MAX)))
         return;
     p->err = tide_query_check(p->reader->limits);
@@ -286,32 +310,57 @@ static void narrow(void *context, const struct tide_predicate *leaf, enum tide_t
         chunks[i] &= !p->candidates[i].is_open;
 }
 
-enum tide_err tide__logs_chunks_prune(const struct tide_block_index_reader *reader,
-                                      const struct tide_logs_block_query *query,
-                                      struct tide_logs_selection *selection)
+/* Removes chunks from the selection. */
+static enum tide_err prune(struct pruner *p, const struct tide_predicate *predicate)
 {
+    struct tide_logs_selection *selection = p->selection;
     const size_t count = selection->chunk_count;
-    struct tide_query_memory memory = {.limits = reader->limits};
-    struct pruner p = {.reader = reader, .selection = selection};
-    bool *chunks = NULL;
+    struct tide_query_memory memory = {.limits = p->reader->limits};
+    bool *chunks;
 
-    if (query->predicate == NULL || count == 0)
+    if (predicate == NULL || count == 0)
         return TIDE_OK;
-    p.candidates = tide_query_memory_calloc(&memory, count, sizeof(*p.candidates), &p.err);
-    if (p.candidates != NULL)
-        chunks =
-            tide_query_memory_calloc(&memory, count, 1 + TIDE_PREDICATE_SCRATCH_ARRAYS, &p.err);
+    p->candidates = tide_query_memory_calloc(&memory, count, sizeof(*p->candidates), &p->err);
+    chunks = tide_query_memory_calloc(&memory, count, 1 + TIDE_PREDICATE_SCRATCH_ARRAYS, &p->err);
     if (chunks != NULL) {
         memset(chunks, true, count);
         (void)tide_predicate_select(
-            query->predicate, &(struct tide_predicate_selector){count, chunks + count, narrow, &p},
-            chunks);
+            predicate, &(struct tide_predicate_selector){count, chunks + count, narrow, p}, chunks);
         selection->chunk_count = 0;
         for (size_t i = 0; i < count; i++)
             if (chunks[i])
                 selection->chunks[selection->chunk_count++] = selection->chunks[i];
     }
-    tide_buf_deinit(&p.folded);
+    tide_buf_deinit(&p->folded);
     tide_query_memory_deinit(&memory);
-    return p.err;
+    return p->err;
+}
+
+enum tide_err tide__logs_chunks_prune(const struct tide_block_index_reader *reader,
+                                      const struct tide_logs_block_query *query,
+                                      struct tide_logs_selection *selection)
+{
+    return prune(&(struct pruner){.reader = reader, .selection = selection}, query->predicate);
+}
+
+enum tide_err tide_logs_term_filters_test(const struct tide_logs_term_filter *const *filters,
+                                          size_t count, const struct tide_predicate *predicate,
+                                          struct tide_query_limits *limits, bool *may_match)
+{
+    const struct tide_block_index_reader reader = {.limits = limits};
+    struct tide_logs_selection all = {.chunk_count = count, .memory.limits = limits};
+    enum tide_err err = TIDE_OK;
+
+    all.chunks = tide_query_memory_calloc(&all.memory, count, sizeof(*all.chunks), &err);
+    for (uint32_t i = 0; err == TIDE_OK && i < count; i++) {
+        all.chunks[i] = (struct tide_logs_chunk_info){.number = i, .text_index = filters[i]->level};
+        may_match[i] = false;
+    }
+    if (err == TIDE_OK)
+        err = prune(&(struct pruner){.reader = &reader, .selection = &all, .filters = filters},
+                    predicate);
+    for (size_t i = 0; err == TIDE_OK && i < all.chunk_count; i++)
+        may_match[all.chunks[i].number] = true;
+    tide_query_memory_deinit(&all.memory);
+    return err;
 }

@@ -1,11 +1,19 @@
 #include "terms_private.h"
 
+#include "block_private.h"
+
 #include "tide/base/ascii.h"
 #include "tide/base/assert.h"
 #include "tide/base/hex.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
 
+/* A text gets a term for so many of its stored bytes, or of its size if that gives more. A term
+ * takes two bytes. The maximum bounds the memory, and readers do not depend on it. */
+#define STORED_BYTES_PER_TERM 4u
+#define BYTES_PER_TERM 128u
+#define TERMS_MAX ((size_t)1 << 17)
 #define WORD_SEED 1u
 #define NAME_SEED 2u
 #define EXACT_LENGTH_MAX 60u
@@ -263,47 +271,72 @@ __attribute__((flatten)) static void collect_words(struct collector *c)
     }
 }
 
-static enum tide_err collect(struct collector *c, struct tide_logs_decoder *decoder,
+/* Reads the chunk that a decoder has open without hints. */
+static enum tide_err collect(struct collector *c, struct tide_bloom_items *items,
+                             const struct tide__logs_text *text, struct tide_logs_decoder *decoder,
                              struct tide_diag *diag)
 {
     size_t run_count;
+    enum tide_err err = TIDE_OK;
 
     (void)tide_logs_decoder_runs(decoder, &run_count);
-    for (size_t i = 0; i < run_count; i++) {
+    for (size_t i = 0; err == TIDE_OK && i < run_count; i++) {
         struct tide_logs_batch batch;
-        const enum tide_err err = tide_logs_decoder_batch(decoder, i, (struct tide_labels){NULL, 0},
-                                                          0, INT64_MAX, &batch, diag);
 
-        if (err != TIDE_OK)
-            return err;
-        collect_batch(c, &batch);
+        err = tide_logs_decoder_batch(decoder, i, (struct tide_labels){NULL, 0}, 0, INT64_MAX,
+                                      &batch, diag);
+        if (err == TIDE_OK && text->adds_pairs)
+            err = tide__logs_pairs_add_batch(items, text->number, &batch);
+        if (err == TIDE_OK)
+            collect_batch(c, &batch);
     }
-    collect_words(c);
-    return c->text.failed || c->trigrams.failed || c->words.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    return err;
 }
 
-enum tide_err tide__logs_terms_add(struct tide_bloom_items *items, uint32_t chunk,
-                                   struct tide_logs_decoder *decoder, size_t terms_max,
+static size_t terms_max_of(const struct tide__logs_text *text)
+{
+    size_t stored_bytes = 0;
+
+    for (size_t i = 0; i < text->count; i++)
+        stored_bytes += text->chunks[i].len;
+    return tide_min_u64(
+        tide_max_u64(stored_bytes / STORED_BYTES_PER_TERM, text->raw_bytes / BYTES_PER_TERM),
+        TERMS_MAX);
+}
+
+enum tide_err tide__logs_terms_add(struct tide_bloom_items *items,
+                                   const struct tide__logs_text *text,
+                                   struct tide_logs_decoder *decoder,
                                    enum tide_logs_text_index *level, struct tide_diag *diag)
 {
+    const size_t terms_max = terms_max_of(text);
     struct collector *c = tide_mem_new(sizeof(*c));
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(*level != TIDE_LOGS_INDEX_NONE); /* The level must not rise below. */
-    TIDE_ASSERT(terms_max <= TIDE__LOGS_TERMS_MAX);
     if (c == NULL)
         return TIDE_ERR_NO_MEMORY;
     c->trigrams.count_max = c->words.count_max = terms_max;
     c->words.is_full = *level != TIDE_LOGS_INDEX_WORDS;
-    err = collect(c, decoder, diag);
+    if (text->count == 0)
+        err = collect(c, items, text, decoder, diag);
+    for (size_t i = 0; err == TIDE_OK && i < text->count; i++) {
+        err = tide_logs_decoder_open(decoder, text->chunks[i], NULL, diag);
+        if (err == TIDE_OK)
+            err = collect(c, items, text, decoder, diag);
+    }
+    if (err == TIDE_OK)
+        collect_words(c);
+    if (c->text.failed || c->trigrams.failed || c->words.failed)
+        err = TIDE_ERR_NO_MEMORY;
     if (c->trigrams.is_full)
         *level = TIDE_LOGS_INDEX_NONE;
     else if (c->words.is_full || c->trigrams.count + c->words.count > terms_max)
         *level = TIDE_LOGS_INDEX_TRIGRAMS;
     if (err == TIDE_OK && *level >= TIDE_LOGS_INDEX_TRIGRAMS)
-        err = set_write(&c->trigrams, chunk, items);
+        err = set_write(&c->trigrams, text->number, items);
     if (err == TIDE_OK && *level == TIDE_LOGS_INDEX_WORDS)
-        err = set_write(&c->words, chunk, items);
+        err = set_write(&c->words, text->number, items);
     tide_buf_deinit(&c->text);
     tide_mem_free(c->trigrams.slots);
     tide_mem_free(c->words.slots);

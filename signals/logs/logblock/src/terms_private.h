@@ -29,15 +29,20 @@ uint64_t tide__logs_name_hash(struct tide_slice name);
 
 /* ---- The terms of a chunk ---- */
 
-/* This bounds the memory for a chunk. Readers do not depend on it. */
-#define TIDE__LOGS_TERMS_MAX ((size_t)1 << 17)
+/* What a filter has under one number: a chunk of a block, or several pushes. */
+struct tide__logs_text {
+    uint32_t number;
+    const struct tide_slice *chunks; /* They are encoded. Without any, the decoder has one open. */
+    size_t count, raw_bytes;
+    bool adds_pairs; /* The pairs of metadata are not among the items yet. */
+};
 
-/* Adds the terms of the chunk that a decoder has open without hints. *level is the highest that is
- * wanted, and becomes the highest that takes at most terms_max terms. Errors: those of the decoder.
- */
-TIDE_CHECK_RESULT enum tide_err tide__logs_terms_add(struct tide_bloom_items *items, uint32_t chunk,
+/* Adds the terms of a text. *level is the highest that is wanted, and becomes the highest that its
+ * size pays for. Leaves the last
+ * chunk open in the decoder. Errors: those of the decoder. */
+TIDE_CHECK_RESULT enum tide_err tide__logs_terms_add(struct tide_bloom_items *items,
+                                                     const struct tide__logs_text *text,
                                                      struct tide_logs_decoder *decoder,
-                                                     size_t terms_max,
                                                      enum tide_logs_text_index *level,
                                                      struct tide_diag *diag);
 

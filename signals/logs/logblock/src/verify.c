@@ -88,8 +88,9 @@ static enum tide_err chunk_verify(void *context, const struct tide_logs_chunk_in
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = run_verify(c, chunk, i, &runs->runs[i].stats);
     if (err == TIDE_OK && level != TIDE_LOGS_INDEX_NONE)
-        err = tide__logs_terms_add(&c->terms, chunk->number, c->decoder, TIDE__LOGS_TERMS_MAX,
-                                   &level, reader->diag);
+        err = tide__logs_terms_add(&c->terms,
+                                   &(struct tide__logs_text){chunk->number, .raw_bytes = SIZE_MAX},
+                                   c->decoder, &level, reader->diag);
     tide_page_unref((struct tide_cached_page *)runs);
     tide_logs_chunk_close(&pages);
     return err == TIDE_OK ? filter_verify(c, chunk) : err;

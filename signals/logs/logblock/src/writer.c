@@ -16,10 +16,6 @@
 #define FILTER_PART 8u
 /* A chunk of this size ends with its service, because most queries select few services. */
 #define SERVICE_CHUNK_BYTES_MIN (tide_knobs.log_chunk_bytes / 4)
-/* A chunk gets a term for so many of its stored bytes, or of its size if that gives more. A term
- * takes two bytes. */
-#define STORED_BYTES_PER_TERM 4u
-#define BYTES_PER_TERM 128u
 /* The most bytes that the file takes for a run, with its share of a stream in the index. */
 #define RUN_BYTES_MAX 96u
 
@@ -190,24 +186,18 @@ static enum tide_err chunk_index(struct tide_logs_writer *w, size_t page_ends[TI
 {
     struct tide_logs_chunk_info *chunk = &w->chunks[w->chunk_count];
     const struct tide_slice encoded = tide_buf_view(&w->encoded);
-    size_t terms_max = encoded.len / STORED_BYTES_PER_TERM;
+    const struct tide__logs_text text = {
+        .number = chunk->number, .chunks = &encoded, .count = 1, .raw_bytes = chunk->bytes};
     struct tide_logs_decoder *decoder;
     enum tide_err err;
 
     if (chunk->bytes < tide_knobs.log_indexed_chunk_bytes_min)
         return TIDE_OK;
-    if (terms_max < chunk->bytes / BYTES_PER_TERM)
-        terms_max = chunk->bytes / BYTES_PER_TERM;
-    if (terms_max > TIDE__LOGS_TERMS_MAX)
-        terms_max = TIDE__LOGS_TERMS_MAX;
     decoder = tide_logs_decoder_new(); /* It is not kept, because a flush has many writers. */
     if (decoder == NULL)
         return TIDE_ERR_NO_MEMORY;
     chunk->text_index = TIDE_LOGS_INDEX_WORDS;
-    err = tide_logs_decoder_open(decoder, encoded, NULL, diag);
-    if (err == TIDE_OK)
-        err = tide__logs_terms_add(&w->terms, chunk->number, decoder, terms_max, &chunk->text_index,
-                                   diag);
+    err = tide__logs_terms_add(&w->terms, &text, decoder, &chunk->text_index, diag);
     if (err == TIDE_OK)
         tide_logs_decoder_pages(decoder, page_ends);
     tide_logs_decoder_free(decoder);

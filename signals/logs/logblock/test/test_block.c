@@ -348,9 +348,12 @@ static enum tide_err chunk_index(struct tide_logs_builder *builder,
     if (err == TIDE_OK)
         err = tide_logs_builder_encode(builder, TIDE_FRAME_DENSE, &chunk);
     if (err == TIDE_OK)
-        err = tide_logs_decoder_open(decoder, tide_buf_view(&chunk), NULL, NULL);
-    if (err == TIDE_OK)
-        err = tide__logs_terms_add(&terms, 0, decoder, 1000, &level, NULL);
+        err = tide__logs_terms_add(
+            &terms,
+            &(struct tide__logs_text){.chunks = (struct tide_slice[]){tide_buf_view(&chunk)},
+                                      .count = 1,
+                                      .raw_bytes = 128000},
+            decoder, &level, NULL);
     if (err == TIDE_OK)
         err = tide_logs_decoder_open(decoder, tide_buf_view(&chunk), &hints, NULL);
     if (err == TIDE_OK)

@@ -86,8 +86,8 @@ static void add_stream(struct tide_logs_push *push, const struct tide_logs_push_
     push->bytes += stream->bytes;
 }
 
-enum tide_err tide_logs_push_read(struct tide_slice push, struct tide_logs_push *out,
-                                  struct tide_diag *diag)
+static enum tide_err header_read(struct tide_slice push, bool checks_labels,
+                                 struct tide_logs_push *out, struct tide_diag *diag)
 {
     struct tide_reader reader = tide_reader(push);
     struct tide_logs_push header = {
@@ -102,7 +102,8 @@ enum tide_err tide_logs_push_read(struct tide_slice push, struct tide_logs_push 
     for (size_t i = 0; i < header.stream_count; i++) {
         struct tide_logs_push_stream stream;
 
-        if (!tide_logs_push_next_stream(&reader, &stream) || !labels_are_valid(stream.labels))
+        if (!tide_logs_push_next_stream(&reader, &stream) ||
+            (checks_labels && !labels_are_valid(stream.labels)))
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "stream %zu of a push of logs is invalid",
                                  i);
         add_stream(&header, &stream);
@@ -114,6 +115,18 @@ enum tide_err tide_logs_push_read(struct tide_slice push, struct tide_logs_push 
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "a push of logs is truncated or too large");
     *out = header;
     return TIDE_OK;
+}
+
+enum tide_err tide_logs_push_read(struct tide_slice push, struct tide_logs_push *out,
+                                  struct tide_diag *diag)
+{
+    return header_read(push, true, out, diag);
+}
+
+enum tide_err tide_logs_push_reread(struct tide_slice push, struct tide_logs_push *out,
+                                    struct tide_diag *diag)
+{
+    return header_read(push, false, out, diag);
 }
 
 enum tide_err tide_logs_push_set_clock(struct tide_buf *push, int64_t clock_ms)

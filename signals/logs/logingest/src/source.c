@@ -45,7 +45,7 @@ enum tide_err tide__snapshot_fill(const struct tide_push_snapshot *snapshot, uin
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < snapshot->count; i++) {
-        const struct tide_push_record *record = snapshot->records[i];
+        struct tide_push_record *record = snapshot->records[i];
         struct filling filling = {view, shard, record->sequence};
 
         if (record->kind == TIDE_RECORD_TOMBSTONE)
@@ -57,7 +57,8 @@ enum tide_err tide__snapshot_fill(const struct tide_push_snapshot *snapshot, uin
                                                     .sequence = record->sequence,
                                                     .min_ns = record->min_ns,
                                                     .max_ns = record->max_ns,
-                                                    .shard = shard});
+                                                    .shard = shard,
+                                                    .indexes = &record->indexes});
     }
     return err;
 }

@@ -435,7 +435,7 @@ enum tide_err tide__chunk_of_push(struct tide__read *read, size_t i, struct tide
 
     *out = NULL;
     why.text[0] = '\0';
-    err = tide_logs_push_read(given->bytes, &push, &why);
+    err = tide_logs_push_reread(given->bytes, &push, &why);
     if (err == TIDE_OK)
         err = push_runs_select(read, &push, given->sequence, &count);
     if (err == TIDE_OK && count > 0)

@@ -394,11 +394,14 @@ static enum tide_err query_read(void *state, struct tide_logs_part *part, void *
 
     TIDE_ASSERT(part->state != NULL); /* A part is read or skipped once. */
     if (sink != NULL) {
+        const struct tide__part *planned = part->state;
         struct tide__part_reader *reader = *scratch;
 
         err = tide__part_read(read, part->state, &read->view->select.hints, &reader,
                               &(struct tide__part_sink){.context = &to, .batch = batch_pass}, diag);
         *scratch = reader;
+        if (err == TIDE_OK)
+            tide__pushes_index_text(read->view, planned->chunks, planned->chunk_count);
     }
     tide_waiter_set(before);
     tide__part_free(part->state);
@@ -423,9 +426,12 @@ enum tide_err tide_logs_view_scan(struct tide_logs_view *view, struct tide_logs_
                                   struct tide_diag *diag)
 {
     struct tide__scan *scan = NULL;
-    const enum tide_err err = tide__scan_new(view, tide__view_span(view), false, &scan);
+    enum tide_err err;
 
     (void)diag;
+    tide__pushes_prune_by_streams(view, false);
+    tide__pushes_prune_by_text(view);
+    err = tide__scan_new(view, tide__view_span(view), false, &scan);
     if (err == TIDE_OK)
         *out =
             (struct tide_logs_scan){scan, query_next, query_read, query_scratch_free, query_close};

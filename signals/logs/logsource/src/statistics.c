@@ -81,6 +81,7 @@ enum tide_err tide__view_statistics(struct tide_logs_view *view, tide_logs_strea
     enum tide_err err;
 
     view->select.hints = (struct tide_logs_hints){.needs_all_metadata = true};
+    tide__pushes_prune_by_streams(view, false);
     err = tide__scan_new(view, tide__view_span(view), false, &scan);
     while (err == TIDE_OK && (err = tide__scan_next(scan, &part, diag)) == TIDE_OK) {
         err = tide__part_read(tide__scan_read(scan), part, &view->select.hints, &reader, &to, diag);

@@ -349,6 +349,7 @@ static enum tide_err view_list(struct tide_logs_view *view, struct listing *l)
 
     view->select.hints = TIDE_LOGS_HINTS_NONE;
     l->present.memory.limits = l->uncertain.memory.limits = limits;
+    tide__pushes_prune_by_streams(view, true);
     err = tide__read_init(&l->read, view, tide__view_span(view));
     l->read.needs_chunks = is_cut;
     if (err == TIDE_OK)

@@ -180,6 +180,21 @@ TIDE_CHECK_RESULT enum tide_err tide__stream_reader_get(struct tide__stream_read
                                                         const struct tide__run *run,
                                                         struct tide_labels *out);
 
+/* ---- The indexes of pushes. After an error of the query, these set view->err. ---- */
+
+enum tide__push_index_kind { TIDE__INDEX_STREAMS, TIDE__INDEX_TEXT };
+
+/* Takes the pushes out of a view that have no selected stream (push_streams.c). If the read only
+ * lists streams, it also takes out those whose streams other pushes show. Call it before a read
+ * begins, like the next one. */
+void tide__pushes_prune_by_streams(struct tide_logs_view *view, bool only_lists);
+/* Takes out those whose text index rules out the predicate (push_text.c). */
+void tide__pushes_prune_by_text(struct tide_logs_view *view);
+/* Gives a text index to the pushes among some chunks, if the query could have used one. Without
+ * memory, they stay without. Threads: any. */
+void tide__pushes_index_text(const struct tide_logs_view *view, struct tide__chunk *const *chunks,
+                             size_t count);
+
 /* ---- Tombstones (view.c). Threads: any. ---- */
 
 /* Returns whether a tombstone applies to a time range of a block, or else of a push. */

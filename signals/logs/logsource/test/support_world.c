@@ -146,6 +146,8 @@ void world_free(struct world *world)
     tide_open_blocks_free(world->open);
     for (size_t i = 0; i < world->stored_count; i++)
         tide_buf_deinit(&world->stored[i].bytes);
+    for (size_t i = 0; i < world->index_count; i++)
+        tide_push_indexes_deinit(&world->indexes[i]);
     records_deinit(&world->model);
     tide_split_table_free(world->splits);
     tide_arena_free(world->arena);
@@ -208,10 +210,15 @@ static void shard_push(struct world *world, uint32_t shard, const struct record 
     if (tide_logs_builder_bytes(builder) > 0) {
         assert_int_equal(tide_logs_push_encode(TENANT, 0, streams, builder, &bytes), TIDE_OK);
         assert_int_equal(tide_logs_push_read(tide_buf_view(&bytes), &push, NULL), TIDE_OK);
-        assert_true(world->push_count < WORLD_ITEMS_MAX);
+        assert_true(world->push_count < WORLD_ITEMS_MAX &&
+                    world->index_count < 4 * WORLD_ITEMS_MAX);
         world->pushes[world->push_count++] =
             (struct tide_logs_head_push){tide_arena_copy(world->arena, tide_buf_view(&bytes)),
-                                         ++world->index, push.min_ns, push.max_ns, shard};
+                                         ++world->index,
+                                         push.min_ns,
+                                         push.max_ns,
+                                         shard,
+                                         &world->indexes[world->index_count++]};
     }
     tide_buf_deinit(&bytes);
     tide_logs_builder_free(builder);
@@ -455,8 +462,9 @@ struct tide_logs_view *world_view(struct world *world, struct tide_logs_select *
         catalog->block(catalog->context, &world->blocks[i]);
     for (size_t i = 0; i < world->tombstone_count; i++)
         catalog->tombstone(catalog->context, &world->tombstones[i]);
-    for (size_t i = world->push_count; i > 0; i--)
-        tide_logs_view_add_push(view, &world->pushes[i - 1]);
+    for (size_t i = 0; i < world->push_count; i++)
+        tide_logs_view_add_push(
+            view, &world->pushes[world->adds_oldest_first ? i : world->push_count - 1 - i]);
     for (size_t i = 0; i < world->head_tombstone_count; i++)
         tide_logs_view_add_tombstone(view, &world->head_tombstones[i]);
     return view;

@@ -51,6 +51,9 @@ struct world {
     struct records model; /* In the order of arrival, with duplicates. */
 
     struct tide_logs_head_push pushes[WORLD_ITEMS_MAX];
+    struct tide_push_indexes indexes[4 * WORLD_ITEMS_MAX]; /* Flushed pushes keep theirs. */
+    size_t index_count;
+    bool adds_oldest_first; /* This is the order of the pushes of a view. */
     struct tide_block_entry blocks[WORLD_ITEMS_MAX];
     struct tide_tombstone tombstones[WORLD_ITEMS_MAX], head_tombstones[WORLD_ITEMS_MAX];
     struct world_object stored[WORLD_ITEMS_MAX];

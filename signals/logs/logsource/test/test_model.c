@@ -6,6 +6,7 @@
 #include "support_labels.h"
 #include "support_random.h"
 #include "support_rounds.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
 #include <stdio.h>
@@ -247,6 +248,9 @@ static void run(uint64_t seed)
     struct run r = {.random = seed, .tick_ns = ticks_ns[seed % 4], .has_long_lines = seed % 5 == 2};
 
     r.world = world_new(1 + (uint32_t)below(&r, 2));
+    r.world->adds_oldest_first = seed % 7 != 0;
+    tide_knobs.log_head_indexed_pushes_min = 1 + seed % 3;
+    tide_knobs.log_head_filter_bytes = (size_t)16 << seed % 11;
     r.world->is_remote = seed % 3 == 0;
     r.world->key_mask = below(&r, 3) == 0 ? 1 : UINT32_MAX;
     world_cool(r.world, below(&r, 4) == 0 ? 1 : 16u << 20);

@@ -3,6 +3,7 @@
 #include "support_world.h"
 
 #include "support_labels.h"
+#include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
 
@@ -596,11 +597,72 @@ static void test_scan__threads_share_parts_with_duplicates(void **unused)
     world_free(world);
 }
 
+static void pushes_damage(struct world *world, size_t spared)
+{
+    for (size_t i = 0; i < world->push_count; i++)
+        if (i != spared)
+            world->pushes[i].bytes.len = 0;
+}
+
+/* Each push has one line of its own stream. A damaged one shows whether it is read. */
+static struct world *head_new(void)
+{
+    struct world *world = world_new(1);
+
+    world->adds_oldest_first = true;
+    for (uint32_t i = 0; i < 64; i++) {
+        const struct tide_slice line = tide_slice_str(
+            tide_arena_printf(world->arena, "parcel P%u is scanned %0200u", 1000 + i, 0));
+
+        world_push(world, &(struct record){.stream = i, .entry = {.time_ns = 1 + i, .line = line}},
+                   1);
+    }
+    return world;
+}
+
+static void test_scan__skips_pushes_by_the_streams_that_a_query_has_indexed(void **unused)
+{
+    struct world *world = head_new();
+    struct tide_logs_select select = ALL;
+    struct tide_matcher matcher = world_matcher(world, TIDE_MATCH_EQ, "pod", "p3");
+
+    (void)unused;
+    select.matchers = &matcher;
+    select.matcher_count = 1;
+    assert_int_equal(world_expect(world, select), 1);
+    pushes_damage(world, 17);
+    matcher = world_matcher(world, TIDE_MATCH_EQ, "pod", "p17");
+    assert_int_equal(world_expect(world, select), 1);
+    labels_expect(world, select, "service_name", "s2 ");
+    world_free(world);
+}
+
+static void test_scan__skips_pushes_by_the_text_that_a_search_has_indexed(void **unused)
+{
+    const size_t filter_bytes = tide_knobs.log_head_filter_bytes;
+    struct world *world = head_new();
+    struct tide_predicate_builder tree = {.arena = world->arena};
+    struct tide_logs_select select = ALL;
+    struct tide_slice text = TIDE_SLICE("P1003");
+
+    (void)unused;
+    tide_knobs.log_head_filter_bytes = 4;
+    select.hints.predicate = line_contains(&tree, &text);
+    assert_int_equal(world_expect(world, select), 1);
+    pushes_damage(world, 17);
+    text = TIDE_SLICE("P1017");
+    assert_int_equal(world_expect(world, select), 1);
+    tide_knobs.log_head_filter_bytes = filter_bytes;
+    world_free(world);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_scan__opens_only_the_blocks_that_it_reaches),
         cmocka_unit_test(test_scan__skips_chunks_by_metadata_and_streams),
+        cmocka_unit_test(test_scan__skips_pushes_by_the_streams_that_a_query_has_indexed),
+        cmocka_unit_test(test_scan__skips_pushes_by_the_text_that_a_search_has_indexed),
         cmocka_unit_test(test_scan__reads_an_earlier_chunk_only_if_its_runs_overlap),
         cmocka_unit_test(test_scan__needs_no_memory_for_the_entries_of_other_parts),
         cmocka_unit_test(test_scan__parts_grow_with_their_overlaps_up_to_a_number_of_entries),

@@ -507,6 +507,10 @@
       "Bounds one record of the matches of a deletion.")                                           \
     X(log_record_bytes, size_t, 128 << 10, 16, 512, "bytes",                                       \
       "A record of partial aggregates ends at this size, which bounds its buffer.")                \
+    X(log_head_indexed_pushes_min, size_t, 32, 1, 4, "pushes",                                     \
+      "Fewer pushes share too few streams to be worth an index.")                                  \
+    X(log_head_filter_bytes, size_t, 256 << 10, 4, 1024, "bytes",                                  \
+      "Pushes of this size share a text index, and are read together if it matches.")              \
     X(log_scan_first_part_bytes, size_t, 256 << 10, 256, 4096, "bytes",                            \
       "The first part is small, because a query with a limit may need no other.")                  \
     X(log_scan_part_bytes_max, size_t, 4 << 20, 4096, 16 << 10, "bytes",                           \

@@ -34,12 +34,17 @@ TIDE_CHECK_RESULT enum tide_err tide_bloom_write(struct tide_bloom_items *items,
                                                  struct tide_bloom_filter *out,
                                                  struct tide_diag *diag);
 
+/* Returns the size of a filter of the items that is one page, in memory. */
+size_t tide_bloom_bytes(const struct tide_bloom_items *items);
+/* Sets the bits of an item in a page. */
+void tide_bloom_set(uint8_t *page, size_t page_bytes, uint64_t item);
+
 /* ---- Reading ---- */
 
+/* Returns whether the bytes of a page may have the item. */
+bool tide_bloom_has(struct tide_slice page, uint64_t item);
 /* Returns the only page that may have an item. The filter has pages. */
 struct tide_extent tide_bloom_page(const struct tide_bloom_filter *filter, uint64_t item);
-/* Returns whether that page, loaded with tide_bloom_page_type, may have the item. */
-bool tide_bloom_page_has(const struct tide_cached_page *page, uint64_t item);
 /* Gets whether the filter may have an item. Errors: those of tide_page_load(). */
 TIDE_CHECK_RESULT enum tide_err tide_bloom_test(const struct tide_block_index_reader *reader,
                                                 const struct tide_bloom_filter *filter,

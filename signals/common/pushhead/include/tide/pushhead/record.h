@@ -2,6 +2,7 @@
 #ifndef TIDE_PUSHHEAD_RECORD_H
 #define TIDE_PUSHHEAD_RECORD_H
 
+#include "tide/signal/push_index.h"
 #include "tide/signal/signal.h"
 
 #include <stdatomic.h>
@@ -33,11 +34,12 @@ struct tide_push_record {
     /* The order of arrival. It is at least the push's clock times 1,024, so it also rises past the
      * sequences in blocks from a backup. */
     uint64_t sequence;
-    uint64_t items;             /* 0 for a tombstone. */
-    int64_t min_ns, max_ns;     /* Both inclusive. */
-    int64_t received_ms;        /* By this node's clock. Not replicated. */
-    uint64_t weight;            /* The bytes that it counts as in the memory of its head. */
-    struct tide_slice item_ids; /* Those of a tombstone. They are in `bytes`. */
+    uint64_t items;                   /* 0 for a tombstone. */
+    int64_t min_ns, max_ns;           /* Both inclusive. */
+    int64_t received_ms;              /* By this node's clock. Not replicated. */
+    uint64_t weight;                  /* The bytes that it counts as in the memory of its head. */
+    struct tide_slice item_ids;       /* Those of a tombstone. They are in `bytes`. */
+    struct tide_push_indexes indexes; /* Only this changes. */
     size_t len;
     uint8_t bytes[]; /* The push, or a message store.Catalog with the tombstone. */
 };

@@ -47,6 +47,9 @@ bool tide_logs_push_peek(struct tide_slice push, struct tide_slice *tenant);
  * Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_NEWER. */
 TIDE_CHECK_RESULT enum tide_err
 tide_logs_push_read(struct tide_slice push, struct tide_logs_push *out, struct tide_diag *diag);
+/* Does the same for a push of a head, whose labels have been checked before. */
+TIDE_CHECK_RESULT enum tide_err
+tide_logs_push_reread(struct tide_slice push, struct tide_logs_push *out, struct tide_diag *diag);
 /* Reads the next stream from a tide_reader() of `streams`. Returns false at the end. */
 bool tide_logs_push_next_stream(struct tide_reader *streams, struct tide_logs_push_stream *out);
 

@@ -8,6 +8,7 @@
 
 #include "tide/logblock/block.h"
 #include "tide/logmodel/source.h"
+#include "tide/signal/push_index.h"
 #include "tide/signal/signal.h"
 
 /* A push in a head. */
@@ -17,6 +18,7 @@ struct tide_logs_head_push {
     uint64_t sequence;
     int64_t min_ns, max_ns; /* As in its header. */
     uint32_t shard;
+    struct tide_push_indexes *indexes; /* Reads may add to them. They live as long as the bytes. */
 };
 
 struct tide_logs_view;
