@@ -1,2 +1,2 @@
-tide_library(traceingest DEPS base signal blockfile ingester pushhead tracemodel tracechunk traceblock traceindex spanmetrics)
+tide_library(traceingest DEPS base labels signal blockfile ingester pushhead tracemodel tracechunk traceblock traceindex spanmetrics)
 target_link_libraries(traceingest_test_traceingest PRIVATE tide_tracechunk_support tide_ingester_support)

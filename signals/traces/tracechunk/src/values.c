@@ -80,7 +80,7 @@ static enum tide_err field_list(const struct lister *l, enum tide_attribute_plac
 static enum tide_err column_list(struct tide_traces_decoder *d, const struct lister *l,
                                  struct tide__column *column)
 {
-    const bool has_one_key = column->prefix.len > 0;
+    const bool has_one_key = column->prefix.len > 0 && !l->request.lists_all_values;
     enum tide_err err = TIDE_OK;
 
     if (has_one_key && l->request.key.len == 0) {

@@ -65,17 +65,28 @@ static enum tide_err pass_fragments(struct listing *listing)
     return err;
 }
 
+static enum tide_err chunk_list(struct listing *listing)
+{
+    struct reader *reader = listing->reader;
+    const enum tide_err err = tide__cursor_decode(reader);
+
+    if (err != TIDE_OK)
+        return err;
+    if (!all_spans_count(reader))
+        return pass_fragments(listing);
+    return tide_traces_decoder_dictionaries(reader->decoder, reader->select->hints.dictionaries,
+                                            pass_attribute, listing, &reader->cursor.cause);
+}
+
 enum tide_err tide__reader_list(struct reader *reader, struct place place)
 {
     struct listing listing = {.reader = reader};
+    bool is_listed = false;
     enum tide_err err = tide__cursor_move(reader, place);
 
-    if (err == TIDE_OK)
-        err = tide__cursor_decode(reader);
-    if (err == TIDE_OK && all_spans_count(reader))
-        err = tide_traces_decoder_dictionaries(reader->decoder, reader->select->hints.dictionaries,
-                                               pass_attribute, &listing, &reader->cursor.cause);
-    else if (err == TIDE_OK)
-        err = pass_fragments(&listing);
+    if (err == TIDE_OK && place.block == IN_HEAD && all_spans_count(reader))
+        err = tide__push_summary_list(reader, pass_attribute, &listing, &is_listed);
+    if (err == TIDE_OK && !is_listed)
+        err = chunk_list(&listing);
     return listing.sink_err != TIDE_OK ? listing.sink_err : tide__cursor_failure(reader, err);
 }

@@ -158,4 +158,12 @@ TIDE_CHECK_RESULT enum tide_err tide__reader_list(struct reader *reader, struct 
 TIDE_CHECK_RESULT enum tide_err tide__reader_visit(struct reader *reader);
 TIDE_CHECK_RESULT enum tide_err tide__reader_join(struct reader *reader);
 
+/* ---- push_summary.c ---- */
+
+/* Passes the requested attributes of all spans of the cursor's push to a sink. *is_complete is
+ * false if some values are only in its chunk. Errors: those of the chunk and of the sink. */
+TIDE_CHECK_RESULT enum tide_err tide__push_summary_list(struct reader *reader,
+                                                        tide_attribute_sink sink, void *context,
+                                                        bool *is_complete);
+
 #endif

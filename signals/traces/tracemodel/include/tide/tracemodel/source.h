@@ -55,6 +55,7 @@ struct tide_dictionary_request {
     /* The key whose values are listed. If it is empty, keys are, and of a value only the type may
      * be set. */
     struct tide_slice key;
+    bool lists_all_values; /* Without a key, the values of all are listed. */
 };
 
 /* Receives an attribute, which is borrowed during the call. An error ends the read. */
