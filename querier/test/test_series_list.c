@@ -58,13 +58,12 @@ static enum tide_err array_labels(struct tide_series_set *set, size_t i, struct 
 }
 
 /* Adds the series to an empty list, and sorts it. */
-static void fill(struct series_list *list, const struct tide_labels *labels, size_t count,
-                 size_t limit)
+static void fill(struct series_list *list, const struct tide_labels *labels, size_t count)
 {
     static const struct tide_series_set_ops ops = {.labels = array_labels};
     struct array_set set = {{&ops, count}, labels};
 
-    assert_int_equal(tide__series_list_add(list, &set.base, limit), TIDE_OK);
+    assert_int_equal(tide__series_list_add(list, &set.base), TIDE_OK);
     assert_int_equal(tide__series_list_sort(list), TIDE_OK);
     assert_int_equal(tide__series_list_encode(list), TIDE_OK);
 }
@@ -83,7 +82,7 @@ static void test_series_list__sorts_like_labels(void **state)
     assert_non_null(call.memory.arena);
     for (size_t i = 0; i < SERIES; i++)
         sets[i] = random_labels(call.memory.arena, &seed);
-    fill(&list, sets, SERIES, 0);
+    fill(&list, sets, SERIES);
     for (size_t i = 0; i < list.count; i++) {
         struct tide_labels labels;
 
@@ -109,32 +108,6 @@ static void test_series_list__sorts_like_labels(void **state)
     tide_arena_free(call.memory.arena);
 }
 
-static void test_series_list__with_a_limit_holds_only_the_first_series(void **state)
-{
-    enum { MANY = 50000, LIMIT = 30 };
-    struct call call = {.memory.arena = tide_arena_new(0)};
-    struct series_list list = {.call = &call, .memory.limits = &call.limits};
-    struct tide_labels *sets = tide_arena_new_array(call.memory.arena, MANY, sizeof(*sets));
-    struct tide_label *pairs = tide_arena_new_array(call.memory.arena, MANY, sizeof(*pairs));
-
-    (void)state;
-    assert_true(sets != NULL && pairs != NULL);
-    for (size_t i = 0; i < MANY; i++) {
-        const char *value = tide_arena_printf(call.memory.arena, "%05zu", (i + 1) * 7919 % MANY);
-
-        pairs[i] = (struct tide_label){TIDE_SLICE("a"), tide_slice_str(value)};
-        sets[i] = (struct tide_labels){&pairs[i], 1};
-    }
-    fill(&list, sets, MANY, LIMIT);
-    assert_in_range(list.count, LIMIT, 2 * LIMIT);
-    for (size_t i = 0; i < LIMIT; i++)
-        assert_int_equal((tide__series_list_origin(&list, i) + 1) * 7919 % MANY, i);
-    assert_true(atomic_load(&call.limits.memory_peak_bytes) < 100000);
-    tide__series_list_deinit(&list);
-    assert_int_equal(atomic_load(&call.limits.memory_bytes), 0);
-    tide_arena_free(call.memory.arena);
-}
-
 /* A control character takes one byte in a label, and six in JSON. */
 static void test_series_list__is_charged_for_its_json(void **state)
 {
@@ -146,7 +119,7 @@ static void test_series_list__is_charged_for_its_json(void **state)
     (void)state;
     assert_non_null(call.memory.arena);
     memset(text, 1, sizeof(text));
-    fill(&list, &(struct tide_labels){&pair, 1}, 1, 0);
+    fill(&list, &(struct tide_labels){&pair, 1}, 1);
     assert_true(atomic_load(&call.limits.memory_bytes) > 6 * sizeof(text));
     tide__series_list_deinit(&list);
     tide_arena_free(call.memory.arena);
@@ -169,7 +142,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_series_list__sorts_like_labels),
-        cmocka_unit_test(test_series_list__with_a_limit_holds_only_the_first_series),
         cmocka_unit_test(test_series_list__is_charged_for_its_json),
         cmocka_unit_test(test_series_list__without_series_is_sorted),
     };

@@ -225,6 +225,37 @@ class Notices(unittest.TestCase):
             self.assertEqual(self.tempo(version + "search/tags", "g", scope="span", limit=2), "")
             self.assertIn("2048 bytes", self.tempo(version + "search/tag/span.b/values", "g"))
 
+    def test_lists_of_recent_spans_repeat_their_answers(self):
+        """The first list leaves a summary of each push, which has only some of the values."""
+        attributes = lambda n: {"id": "%032x" % n, "mixed": ("1", 1, 1.5, True)[n % 4]}
+        traces.store(tide, [Span(n, 1, T0 * S, attributes=attributes(n)) for n in range(1, 601)], tenant="summary")
+        values = lambda name: get("/tempo/api/v2/search/tag/%s/values" % name, "summary").json()["tagValues"]
+        for _ in range(2):
+            self.assertEqual({one["value"] for one in values("span.id")}, {"%032x" % n for n in range(1, 601)})
+            self.assertEqual(
+                sorted((one["type"], one["value"]) for one in values("span.mixed")),
+                [("bool", "true"), ("float", "1.5"), ("int", "1"), ("string", "1")],
+            )
+            self.assertEqual(values("resource.mixed"), [])
+            self.assertEqual(get("/tempo/api/search/tags", "summary", scope="span").json()["tagNames"], ["id", "mixed"])
+
+    def test_a_limit_takes_as_many_of_a_long_list_as_are_in_the_range(self):
+        """Only each tenth series is in the range, so the first ones that are found do not suffice."""
+        labels = [{"__name__": "m", "n": "%04d" % n} for n in range(4000)]
+        body = b"".join(v1_series(one, [((T0 + (n % 10 > 0) * 100) * 1000, 1.0)]) for n, one in enumerate(labels))
+        self.assertEqual(tide.write(body, tenant="long").status, 204)
+        wanted = {one["n"] for one in labels[::10]}
+        for place in "heads", "blocks":
+            for limit in 5, 300, 399, 400:
+                with self.subTest(place, limit=limit):
+                    params = {"match": "m", "start": T0, "end": T0 + 1, "limit": limit}
+                    series = tide.get("/api/v1/series", tenant="long", **params).json()
+                    values = tide.get("/api/v1/label/n/values", tenant="long", **params).json()
+                    for reply, found in (series, [one["n"] for one in series["data"]]), (values, values["data"]):
+                        self.assertEqual((found, len(found)), (sorted(wanted.intersection(found)), limit))
+                        self.assertEqual(reply.get("warnings"), [TRUNCATED] if limit < 400 else None)
+            self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+
     def test_a_search_that_cannot_list_all_span_sets(self):
         traces.store(tide, [Span(1, n, T0 * S, attributes={"a": n}) for n in range(1, 1003)], tenant="sets")
         self.assertIn("span sets", self.tempo("search", "sets", q="{} | by(span.a)"))

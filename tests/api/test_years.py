@@ -95,10 +95,9 @@ class Years(unittest.TestCase):
         for limit in (1, 2, 50):
             reply = tide.get("/api/v1/label/id/values", limit=limit)
             self.assertEqual(reply.status, 200, reply)
-            self.assertEqual(
-                (reply.json()["data"], reply.json()["warnings"]),
-                (sorted(values)[:limit], ["results truncated due to limit"]),
-            )
+            data = reply.json()["data"]
+            self.assertEqual((data, len(data)), (sorted(set(data) & set(values)), limit))
+            self.assertEqual(reply.json()["warnings"], ["results truncated due to limit"])
 
     def test_cardinality_is_that_of_a_day(self):
         """Each of 240 hours has its own series. By default those of the last day count, in heads as in blocks."""

@@ -2,8 +2,8 @@
  * order of their labels, which its readers rely on.
  *
  * That is not the order in which they are stored, so each read would wait for its own round trip to
- * an ingester. The first megabytes are therefore read in the order of the set, which prefetches
- * them, and are kept in their encoding until their turn. */
+ * an ingester. Series are therefore read in the order of the set, which prefetches them, and are
+ * kept in their encoding until their turn. Only long ones are worth a round trip each. */
 #include "metric_usage_private.h"
 #include "series_list_private.h"
 
@@ -11,6 +11,7 @@
 #include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/memory_budget.h"
 #include "tide/formats/remote_read.h"
 #include "tide/formats/write_encode.h"
 #include "tide/formats/write_request.h"
@@ -23,8 +24,9 @@
 /* The length of a run of series is chosen for samples at this interval, and has this limit. */
 #define DENSE_INTERVAL_MS 1000
 #define RUN_SERIES_MAX 64u
-/* What is read ahead gets at most one part in so many of the memory of a query. */
-#define AHEAD_MEMORY_PART 16u
+/* What is read ahead gets at most one part in so many of the memory that the query and the process
+ * have left. Its buffer doubles. */
+#define AHEAD_MEMORY_PART 8u
 
 /* The encodings of the first series of a set. */
 struct read_ahead {
@@ -226,11 +228,15 @@ static enum tide_err read_ahead(struct reading *r, struct tide_series_set *set, 
     const uint64_t samples =
         1 + ((uint64_t)asked->end_ms - (uint64_t)asked->start_ms) / DENSE_INTERVAL_MS;
     const uint64_t run = tide_min_u64(1 + tide_knobs.query_read_samples / samples, RUN_SERIES_MAX);
-    uint64_t bytes_max = tide_knobs.remote_read_ahead_bytes;
+    const struct tide_query_limits *limits = &r->call->limits;
+    const uint64_t left = limits->memory_bytes_max == 0
+                              ? UINT64_MAX
+                              : tide_excess_u64(limits->memory_bytes_max, limits->memory_bytes);
+    const uint64_t bytes_max =
+        tide_min_u64(tide_min_u64(left, tide_memory_room()) / AHEAD_MEMORY_PART,
+                     set->count * tide_knobs.remote_read_ahead_series_bytes);
     enum tide_err err = TIDE_OK;
 
-    if (r->call->limits.memory_bytes_max != 0)
-        bytes_max = tide_min_u64(bytes_max, r->call->limits.memory_bytes_max / AHEAD_MEMORY_PART);
     while (err == TIDE_OK && ahead->count < set->count && ahead->bytes.len < bytes_max)
         err = read_run(r, set, tide_min_u64(run, set->count - ahead->count), query, ahead);
     return err;
@@ -274,7 +280,7 @@ static enum tide_err read_series(struct reading *r, struct tide_series_set *set,
 {
     struct series_list list = {.call = r->call, .memory.limits = &r->call->limits};
     struct read_ahead ahead = {.memory.limits = &r->call->limits};
-    enum tide_err err = tide__series_list_add(&list, set, 0);
+    enum tide_err err = tide__series_list_add(&list, set);
 
     if (err == TIDE_OK)
         err = tide__series_list_sort(&list);

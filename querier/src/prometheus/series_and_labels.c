@@ -4,7 +4,18 @@
 #include "series_list_private.h"
 
 #include "tide/base/hex.h"
+#include "tide/base/integer.h"
 #include "tide/base/utf8.h"
+
+/* A limit cuts a list of up to so many items after its first ones. Of a longer list it takes any,
+ * because finding the first would cost as much as listing all. */
+#define SORTED_ITEMS_MAX 256u
+
+/* Returns how many items to gather, or 0 for all. One more shows that the response is truncated. */
+static size_t gathered_for(uint64_t limit)
+{
+    return limit == 0 || limit >= UINT32_MAX ? 0 : tide_max_u64(limit + 1, SORTED_ITEMS_MAX);
+}
 
 enum tide_err tide__selection_begin(struct call *call, size_t *at, int64_t start_ms, int64_t end_ms,
                                     bool required, struct selection *out)
@@ -63,8 +74,7 @@ static void record_use(struct call *call, const struct tide_select *select)
 
 /* Adds the series of a selection. Copies their labels, because the set is freed before the response
  * is written. */
-static enum tide_err gather_series(struct series_list *series, const struct tide_select *select,
-                                   uint64_t limit)
+static enum tide_err gather_series(struct series_list *series, const struct tide_select *select)
 {
     struct call *call = series->call;
     const struct tide_source *source = call->querier->options.source;
@@ -75,9 +85,7 @@ static enum tide_err gather_series(struct series_list *series, const struct tide
         return err;
     if (set->count > 0)
         record_use(call, select);
-    /* One more shows whether the response is truncated. */
-    err =
-        tide__series_list_add(series, set, limit > 0 && limit < set->count ? (size_t)limit + 1 : 0);
+    err = tide__series_list_add(series, set);
     set->ops->free(set);
     return err;
 }
@@ -110,7 +118,8 @@ static enum tide_err gather_all(int64_t start_ms, int64_t end_ms, uint64_t limit
         err = tide__selection_begin(series->call, &at, start_ms, end_ms, true, &selection);
         if (err == TIDE_OK) {
             selection.select.any_order = true; /* They are sorted by their labels. */
-            err = gather_series(series, &selection.select, limit);
+            selection.select.limit = gathered_for(limit);
+            err = gather_series(series, &selection.select);
             tide__selection_end(&selection);
         }
     }
@@ -174,8 +183,6 @@ static void write_strings(struct list *strings, uint64_t limit)
 static enum tide_err gather_strings(struct tide_slice name, int64_t start_ms, int64_t end_ms,
                                     uint64_t limit, struct list *strings)
 {
-    /* One more shows that the response is truncated. */
-    const size_t text_limit = limit > 0 && limit < SIZE_MAX ? (size_t)limit + 1 : 0;
     struct selection selection;
     enum tide_err err = TIDE_OK;
     size_t at = 0;
@@ -189,7 +196,7 @@ static enum tide_err gather_strings(struct tide_slice name, int64_t start_ms, in
                                &(struct tide_source_request){.kind = TIDE_REQUEST_LABELS,
                                                              .select = selection.select,
                                                              .name = name,
-                                                             .text_limit = text_limit},
+                                                             .text_limit = gathered_for(limit)},
                                tide__take_text);
         if (err == TIDE_OK && name.len > 0 && strings->count > 0)
             record_use(strings->call, &selection.select);

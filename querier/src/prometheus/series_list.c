@@ -8,8 +8,6 @@
 
 /* The deadline is checked after this many series. */
 #define CHECK_EVERY 1024u
-/* Finding the first series of a set saves memory only if they are at most this part of it. */
-#define FIRST_PART 16u
 
 struct ranked_pair {
     struct tide_label pair;
@@ -93,58 +91,16 @@ static enum tide_err add_series(struct series_list *list, struct tide_labels lab
     return TIDE_OK;
 }
 
-/* The first series in the order of their labels among those that were offered. */
-struct first_series {
-    size_t limit;
-    struct candidate {
-        struct tide_labels labels;
-        size_t origin;
-    } * items; /* Room for twice the limit. */
-    size_t count;
-    bool has_bound;           /* items[limit - 1] is the last series that can be wanted. */
-    struct tide_arena *arena; /* The labels of the items. */
-};
-
-static int compare_candidates(const void *a, const void *b)
+enum tide_err tide__series_list_add_one(struct series_list *list, struct tide_labels labels,
+                                        size_t origin)
 {
-    return tide_labels_cmp(((const struct candidate *)a)->labels,
-                           ((const struct candidate *)b)->labels);
+    const enum tide_err err = add_series(list, labels, origin);
+
+    return err == TIDE_OK ? recharge(list, 0) : err;
 }
 
-/* Keeps the first half of a full array. */
-static enum tide_err first_prune(struct first_series *first)
+enum tide_err tide__series_list_add(struct series_list *list, struct tide_series_set *set)
 {
-    struct tide_arena *arena = tide_arena_new(0);
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-
-    qsort(first->items, first->count, sizeof(*first->items), compare_candidates);
-    for (size_t i = 0; err == TIDE_OK && i < first->limit; i++)
-        err = tide_labels_copy(arena, first->items[i].labels, &first->items[i].labels);
-    tide_arena_free(first->arena);
-    first->arena = arena;
-    first->count = first->limit;
-    first->has_bound = true;
-    return err;
-}
-
-static enum tide_err first_offer(struct first_series *first, struct tide_labels labels,
-                                 size_t origin)
-{
-    struct candidate *item = &first->items[first->count];
-    enum tide_err err;
-
-    if (first->has_bound && tide_labels_cmp(labels, first->items[first->limit - 1].labels) > 0)
-        return TIDE_OK;
-    item->origin = origin;
-    err = tide_labels_copy(first->arena, labels, &item->labels);
-    return err == TIDE_OK && ++first->count == 2 * first->limit ? first_prune(first) : err;
-}
-
-/* Adds all series of a set, or offers them to `first` if that has a limit. */
-static enum tide_err add_all(struct series_list *list, struct tide_series_set *set,
-                             struct first_series *first)
-{
-    const uint64_t items_bytes = 2 * first->limit * sizeof(*first->items);
     struct tide_arena *arena = tide_arena_new(list->call->limits.memory_bytes_max);
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
@@ -157,42 +113,10 @@ static enum tide_err add_all(struct series_list *list, struct tide_series_set *s
         if (err == TIDE_OK)
             err = set->ops->labels(set, i, arena, &labels);
         if (err == TIDE_OK)
-            err = first->limit > 0 ? first_offer(first, labels, i) : add_series(list, labels, i);
-        if (err == TIDE_OK)
-            err =
-                recharge(list, first->limit > 0 ? items_bytes + tide_arena_bytes(first->arena) : 0);
+            err = tide__series_list_add_one(list, labels, i);
     }
     tide_arena_free(arena);
     return err;
-}
-
-enum tide_err tide__series_list_add_one(struct series_list *list, struct tide_labels labels,
-                                        size_t origin)
-{
-    const enum tide_err err = add_series(list, labels, origin);
-
-    return err == TIDE_OK ? recharge(list, 0) : err;
-}
-
-enum tide_err tide__series_list_add(struct series_list *list, struct tide_series_set *set,
-                                    size_t limit)
-{
-    struct first_series first = {.limit = limit <= set->count / FIRST_PART ? limit : 0};
-    enum tide_err err = TIDE_OK;
-
-    if (first.limit > 0) {
-        first.items = tide_mem_alloc(2 * limit * sizeof(*first.items));
-        first.arena = tide_arena_new(0);
-        if (first.items == NULL || first.arena == NULL)
-            err = TIDE_ERR_NO_MEMORY;
-    }
-    if (err == TIDE_OK)
-        err = add_all(list, set, &first);
-    for (size_t i = 0; err == TIDE_OK && i < first.count; i++)
-        err = add_series(list, first.items[i].labels, first.items[i].origin);
-    tide_mem_free(first.items);
-    tide_arena_free(first.arena);
-    return err == TIDE_OK ? recharge(list, 0) : err;
 }
 
 /* ---- Numbers in the order of the pairs ---- */

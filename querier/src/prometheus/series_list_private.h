@@ -29,11 +29,10 @@ struct series_list {
     size_t *starts;
 };
 
-/* Adds the series of a set, and copies their labels. With a `limit` above 0, it may omit all but
- * the first `limit` of them in the order of their labels. Errors: TIDE_ERR_LIMIT, explained in the
+/* Adds the series of a set, and copies their labels. Errors: TIDE_ERR_LIMIT, explained in the
  * call; TIDE_ERR_NO_MEMORY; those of the set and of tide_query_check(). */
 TIDE_CHECK_RESULT enum tide_err tide__series_list_add(struct series_list *list,
-                                                      struct tide_series_set *set, size_t limit);
+                                                      struct tide_series_set *set);
 /* Adds one series, with the origin that the caller gives it. Errors: as above. */
 TIDE_CHECK_RESULT enum tide_err tide__series_list_add_one(struct series_list *list,
                                                           struct tide_labels labels, size_t origin);

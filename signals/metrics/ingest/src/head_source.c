@@ -55,7 +55,7 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
     struct tide_select own;
     struct filter filter;
     struct tide_pinned pinned;
-    size_t part_count = 0;
+    size_t part_count = 0, series = 0;
     enum tide_err err = pin(context, select, limits, &pinned, diag);
 
     if (err != TIDE_OK)
@@ -73,11 +73,11 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
     for (size_t i = 0; err == TIDE_OK && i < pinned.count; i++) {
         struct tenant *tenant = tide_pinned_head(&pinned, i);
 
-        if (tenant == NULL || select->wanted != NULL)
+        if (tenant == NULL || select->wanted != NULL || (own.limit > 0 && series >= own.limit))
             continue;
         err = tide_head_select(tenant->head, &own, limits, &parts[part_count]);
         if (err == TIDE_OK)
-            part_count++;
+            series += parts[part_count++]->count;
     }
     if (err == TIDE_OK)
         err = blocks_end(&filter, &pinned, select);
@@ -208,8 +208,10 @@ static enum tide_err source_ask(void *context, const struct tide_source_request 
                                 struct tide_query_limits *limits, struct tide_response_sink sink,
                                 struct tide_diag *diag)
 {
-    struct tide_label_collector listing = {
-        .sink = tide_response_text, .sink_context = &sink, .memory.limits = limits};
+    struct tide_label_collector listing = {.sink = tide_response_text,
+                                           .sink_context = &sink,
+                                           .memory.limits = limits,
+                                           .text_limit = source_request->text_limit};
 
     struct filter filter;
     struct tide_pinned pinned;

@@ -44,9 +44,8 @@ enum tide_err tide__filter_apply(const struct filter *filter, const struct tide_
 {
     const struct tide_merge_options options = {.tenant = select->tenant,
                                                .identity_seed = filter->identity_seed,
-                                               .order = select->any_order && select->limit == 0
-                                                            ? TIDE_MERGE_ANY_ORDER
-                                                            : TIDE_MERGE_BY_IDENTITY,
+                                               .order = select->any_order ? TIDE_MERGE_ANY_ORDER
+                                                                          : TIDE_MERGE_BY_IDENTITY,
                                                .tombstones = filter->tombstones.list,
                                                .tombstone_count = filter->tombstones.count,
                                                .limits = limits,

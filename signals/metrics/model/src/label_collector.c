@@ -34,51 +34,20 @@ static uint8_t *state_of(struct tide_label_collector *collector, struct tide_sli
     return collector->err == TIDE_OK ? &collector->states.ptr[number] : NULL;
 }
 
-static bool is_beyond_bound(const struct tide_label_collector *collector, struct tide_slice text)
-{
-    return collector->bound > 0 &&
-           tide_slice_cmp(text, tide_symbols_text(&collector->seen, collector->bound - 1)) > 0;
-}
-
-/* Finds the last text that is needed, each time that the texts have grown by a quarter and by the
- * limit. Without memory the old bound stays. */
-static void bound_update(struct tide_label_collector *collector)
-{
-    const size_t count = collector->seen.count, before = collector->bound_texts;
-    struct tide_slice *texts;
-    uint32_t number;
-
-    if (collector->text_limit == 0 || count - before < before / 4 ||
-        count - before < collector->text_limit)
-        return;
-    texts = tide_mem_array(count, sizeof(*texts));
-    if (texts == NULL)
-        return;
-    for (size_t i = 0; i < count; i++)
-        texts[i] = tide_symbols_text(&collector->seen, i);
-    tide_sort(texts, count, sizeof(*texts), tide_compare_slices);
-    if (tide_symbols_find(&collector->seen, texts[collector->text_limit - 1], &number))
-        collector->bound = (size_t)number + 1;
-    collector->bound_texts = count;
-    tide_mem_free(texts);
-}
-
 bool tide_label_collector_emit(void *context, struct tide_slice text)
 {
     struct tide_label_collector *collector = context;
-    uint8_t *state;
+    uint8_t *state = state_of(collector, text);
 
-    if (is_beyond_bound(collector, text))
-        return collector->err == TIDE_OK && !collector->stopped;
-    state = state_of(collector, text);
     if (state == NULL)
         return false;
     if (*state != GIVEN) {
         if (*state == NOTED && collector->open > 0)
             collector->open--;
         *state = GIVEN;
-        collector->stopped = collector->stopped || !collector->sink(collector->sink_context, text);
-        bound_update(collector);
+        collector->stopped = collector->stopped ||
+                             !collector->sink(collector->sink_context, text) ||
+                             collector->seen.count == collector->text_limit;
     }
     return !collector->stopped;
 }
@@ -102,9 +71,8 @@ bool tide_label_collector_has_emitted(void *context, struct tide_slice text)
     const struct tide_label_collector *collector = context;
     uint32_t number;
 
-    return is_beyond_bound(collector, text) ||
-           (tide_symbols_find(&collector->seen, text, &number) && number < collector->states.len &&
-            collector->states.ptr[number] == GIVEN);
+    return tide_symbols_find(&collector->seen, text, &number) && number < collector->states.len &&
+           collector->states.ptr[number] == GIVEN;
 }
 
 enum tide_err tide_label_collector_narrow(const struct tide_label_collector *collector,

@@ -91,6 +91,8 @@ static enum tide_err cursor_open(const void *context, const struct tide_read_req
         err = cursor->encoder == NULL
                   ? TIDE_ERR_NO_MEMORY
                   : source->select(source->context, select, read->limits, &cursor->set, diag);
+        if (err == TIDE_OK && select->any_order && cursor->set->ops->sort != NULL)
+            err = cursor->set->ops->sort(cursor->set);
     } else {
         out->operation = cursor->request.kind == TIDE_REQUEST_PUSHDOWN ? "evaluate parts of a query"
                                                                        : "read metadata";

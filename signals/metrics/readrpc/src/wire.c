@@ -33,6 +33,8 @@ enum tide_err tide__query_write(const struct tide_source_request *request, struc
     query.max_ms = select->maxt_ms;
     query.present = select->present;
     query.limit = select->limit;
+    query.takes_any = select->any_order && select->limit > 0;
+    query.text_limit = request->text_limit;
     tide_proto_write(&query, out);
     tide_arena_free(arena);
     return tide_buf_ok(out);
@@ -62,7 +64,9 @@ enum tide_err tide__query_read(struct tide_slice bytes, struct tide_arena *arena
                    .mint_ms = query->min_ms,
                    .maxt_ms = query->max_ms,
                    .present = query->present,
-                   .limit = query->limit > SIZE_MAX ? SIZE_MAX : (size_t)query->limit}};
+                   .any_order = query->takes_any,
+                   .limit = query->limit > SIZE_MAX ? SIZE_MAX : (size_t)query->limit},
+        .text_limit = query->text_limit};
     if (out->kind == TIDE_REQUEST_PUSHDOWN)
         out->pushdown.encoded = tide_proto_slice(query->name);
     else

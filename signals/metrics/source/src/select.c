@@ -423,8 +423,6 @@ enum tide_err tide__storage_select(void *context, const struct tide_select *sele
     struct tide_series_set *set = NULL;
     enum tide_err err = tide__block_query_begin(&s.query, storage, select, limits);
 
-    /* Which series are the first ones must not depend on where they are stored. */
-    s.select.any_order = select->any_order && select->limit == 0;
     s.select.catalog = &s.query.list.sink;
     if (err == TIDE_OK)
         err = recent->select(recent->context, &s.select, limits, &set, diag);

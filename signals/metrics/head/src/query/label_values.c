@@ -20,7 +20,9 @@ static bool keep_text(void *context, struct tide_slice text)
     struct listing *l = context;
 
     tide_buf_add(&l->found, &text, sizeof(text));
-    return !l->found.failed;
+    /* Each text is new, so the collector will have enough with these. */
+    return !l->found.failed &&
+           l->collector->seen.count + l->found.len / sizeof(text) != l->collector->text_limit;
 }
 
 static bool is_known(void *context, struct tide_slice text)

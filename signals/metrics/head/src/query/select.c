@@ -1,6 +1,7 @@
 /* Selects series: takes references from the index and sorts them by identity. */
 #include "read_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 
@@ -215,22 +216,51 @@ static enum tide_err keep_living(struct tide_head *head, uint64_t flushes,
 }
 
 /* Drops series without a sample in the time range. */
-static enum tide_err keep_present(struct set *set, const struct tide_select *select)
+static enum tide_err keep_present(const struct set *set, struct tide_index_refs *refs,
+                                  const struct tide_select *select)
 {
-    const size_t count = set->refs.count;
+    const size_t count = refs->count;
     bool *present = tide_mem_array(count, sizeof(*present));
     size_t kept = 0;
     enum tide_err err;
 
     if (present == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = tide__head_find_present(set->head, set->refs.refs, count, select->mint_ms,
-                                  select->maxt_ms, set->flushes, set->limits, present);
+    err = tide__head_find_present(set->head, refs->refs, count, select->mint_ms, select->maxt_ms,
+                                  set->flushes, set->limits, present);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         if (present[i])
-            set->refs.refs[kept++] = set->refs.refs[i];
-    set->refs.count = kept;
+            refs->refs[kept++] = refs->refs[i];
+    refs->count = kept;
     tide_mem_free(present);
+    return err;
+}
+
+/* Drops the series that are outside of the time range, and those beyond the limit. If any will do,
+ * it looks at no more than it needs, in slices that double. */
+static enum tide_err keep_selected(struct set *set, const struct tide_select *select,
+                                   bool with_empty)
+{
+    const size_t count = set->refs.count, limit = select->limit > 0 ? select->limit : count;
+    size_t kept = 0, done = 0;
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && done < count && kept < limit) {
+        struct tide_index_refs slice = {
+            .refs = set->refs.refs + done,
+            .count = select->any_order ? tide_min_u64(count - done, done + limit) : count};
+
+        done += slice.count;
+        err = keep_living(set->head, set->flushes, &slice, select->mint_ms, with_empty);
+        if (err == TIDE_OK && select->present)
+            err = keep_present(set, &slice, select);
+        memmove(set->refs.refs + kept, slice.refs, slice.count * sizeof(*slice.refs));
+        kept += slice.count;
+    }
+    set->refs.count = kept;
+    if (err == TIDE_OK && !select->any_order)
+        err = set_sort(&set->base);
+    set->refs.count = tide_min_u64(kept, limit);
     return err;
 }
 
@@ -261,16 +291,9 @@ static enum tide_err select_series(struct tide_head *head, const struct tide_sel
         err = TIDE_ERR_UNAVAILABLE;
     tide__head_unlock(head);
     if (err == TIDE_OK)
-        err = keep_living(head, set->flushes, &set->refs, select->mint_ms, with_empty);
-    if (err == TIDE_OK && (!select->any_order || select->limit > 0))
-        err = set_sort(&set->base);
-    if (err == TIDE_OK && select->present)
-        err = keep_present(set, select);
-    if (err == TIDE_OK) {
-        if (select->limit > 0 && set->refs.count > select->limit)
-            set->refs.count = select->limit;
+        err = keep_selected(set, select, with_empty);
+    if (err == TIDE_OK)
         err = tide_query_count_series(limits, set->refs.count);
-    }
     if (err != TIDE_OK) {
         set_free(&set->base);
         return err;

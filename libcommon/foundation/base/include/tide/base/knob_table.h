@@ -463,8 +463,8 @@
       "Bounds the hint with which an input reads ahead.")                                          \
     X(query_read_samples, uint32_t, 65536, 4, 256, "samples",                                      \
       "The samples of one read stay in the second level of the cache until they are used.")        \
-    X(remote_read_ahead_bytes, uint64_t, 8 << 20, 1024, 65536, "bytes",                            \
-      "Thousands of series with the samples of some hours fit.")                                   \
+    X(remote_read_ahead_series_bytes, uint64_t, 16 << 10, 16, 4096, "bytes",                       \
+      "A series of this size takes about as long to read as a round trip.")                        \
     X(query_batch_samples, uint64_t, 1 << 21, 64, 4096, "samples",                                 \
       "Batches grow up to so many, as if each series spanned the whole range.")                    \
     X(query_batch_series_min, uint32_t, 32, 1, 4, "series",                                        \

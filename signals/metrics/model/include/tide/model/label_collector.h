@@ -11,8 +11,7 @@ struct tide_label_collector {
     tide_string_sink sink; /* The caller sets the sink and its context, and zeroes the rest. */
     void *sink_context;
     struct tide_query_memory memory; /* For the texts. The caller may set its limits. */
-    /* Only this many texts are needed, the first in bytewise order; 0: all. Most later ones are
-     * then neither kept nor emitted, but count as emitted. Not for collectors with candidates. */
+    /* It stops after so many texts; 0: never. Not for collectors with candidates. */
     size_t text_limit;
 
     struct tide_symbols seen;
@@ -22,10 +21,8 @@ struct tide_label_collector {
     uint32_t guess;
     /* Candidates that were added and not emitted since the caller last set this to 0. */
     size_t open;
-    size_t bound;       /* The number of the last text that is needed, plus 1; 0 if unknown. */
-    size_t bound_texts; /* How many texts there were when it was found. */
-    bool stopped;       /* The sink has returned false. */
-    enum tide_err err;  /* The first failure; later calls do nothing. */
+    bool stopped;      /* The sink has returned false, or has got text_limit texts. */
+    enum tide_err err; /* The first failure; later calls do nothing. */
 };
 /* Also releases the charged memory. */
 void tide_label_collector_deinit(struct tide_label_collector *collector);

@@ -188,7 +188,9 @@ struct tide_select {
      * samples are stored. Use such a set for labels only, because reading samples may fail with
      * TIDE_ERR_UNSUPPORTED. */
     bool present;
-    size_t limit; /* Maximum number of series to select. 0 means all. */
+    /* Only so many series are needed, and only their labels; 0: all. They are the first in the
+     * order of sets, unless any_order is set. */
+    size_t limit;
     /* The caller takes the series in any order, such as that in which they are in memory. Reading
      * them is then faster. */
     bool any_order;
@@ -256,8 +258,8 @@ struct tide_source_request {
         struct tide_slice name; /* A label name, a metric name, or empty. */
         struct tide_pushdown_query pushdown;
     };
-    /* For labels: only this many texts are needed, the first in bytewise order. The source may
-     * return others as well. 0 means all. */
+    /* For labels: only this many distinct texts are needed, whichever. The source may return more.
+     * 0 means all. */
     size_t text_limit;
     /* In a cluster, requests with the same affinity go to the same replicas. 0: to any. */
     uint64_t affinity;
