@@ -12,6 +12,8 @@
 /* The limits are checked after so much work. A sample counts as its text plus SAMPLE_WORK_BYTES. */
 #define CHECK_BYTES ((size_t)1 << 20)
 #define SAMPLE_WORK_BYTES 32
+/* The record of a sample is about so much longer than the entry of its series in the cache. */
+#define SAMPLE_RECORD_BYTES 12
 /* A label takes at least so many bytes of text, as in a="". */
 #define LABEL_TEXT_BYTES_MIN 4
 /* No limit is checked while the labels of a series are sorted and relabeled, which takes minutes
@@ -50,7 +52,7 @@ static enum tide_err check_limits(struct tide__appender *a)
     a->unchecked_bytes = 0;
     if (bytes > a->in.bytes_max)
         return too_much_memory(a);
-    if (a->request.len > a->in.plain_bytes_max / 4 &&
+    if (a->request.len > a->in.plain_bytes_max &&
         tide__packed_list_add(&a->earlier, &a->request) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     return a->body->check != NULL ? a->body->check(a->body->context, a->diag) : TIDE_OK;
@@ -60,7 +62,7 @@ enum tide_err tide__append_count_work(struct tide__appender *a, size_t bytes)
 {
     a->unchecked_bytes += bytes;
     /* A short text can make a long record, because the target's labels are added to it. */
-    if (a->unchecked_bytes < CHECK_BYTES && a->request.len <= a->in.plain_bytes_max / 4)
+    if (a->unchecked_bytes < CHECK_BYTES && a->request.len <= a->in.plain_bytes_max)
         return TIDE_OK;
     return check_limits(a);
 }
@@ -552,6 +554,9 @@ enum tide_err tide__append_begin(struct tide__appender *a, const struct tide__sc
     if (a->arena == NULL)
         a->arena = tide_arena_new(0);
     roll_back(a);
+    /* Growing to the size of the last scrape would copy the records twice. */
+    (void)tide_buf_reserve(&a->request,
+                           a->cache.records.len + a->cache.count * SAMPLE_RECORD_BYTES);
     return a->arena == NULL || a->cache.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 

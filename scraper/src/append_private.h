@@ -30,7 +30,7 @@ struct tide__scrape_input {
     int64_t ts_ms;
     int64_t age_ms_max; /* Samples whose own timestamp is older are dropped. 0: none are. */
     size_t bytes_max;   /* For all memory that grows with the response. */
-    /* So many bytes of labels are kept uncompressed, and a quarter as many of records. */
+    /* So many bytes of labels are kept uncompressed, and as many of records. */
     size_t plain_bytes_max;
 };
 

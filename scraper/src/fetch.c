@@ -22,7 +22,7 @@
 /* Responses that are not parsed yet may take this part of scraper.max_scrape_memory. */
 #define RESPONSES_PART 4
 /* A plain response is compressed when it exceeds this size, or this part of the room for all. */
-#define PLAIN_BYTES_MAX ((size_t)8 << 20)
+#define PLAIN_BYTES_MAX ((size_t)16 << 20)
 #define PLAIN_PART 8
 /* Responses are read after so many requests have been started. */
 #define STARTS_MAX 64

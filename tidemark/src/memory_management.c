@@ -38,8 +38,12 @@
 #ifdef TIDE_JEMALLOC
 /* jemalloc reads this before main(). By default each thread caches freed allocations of up to 32
  * KiB, which can take 4 MiB. With a hundred threads, these caches grew for hours, and became twice
- * as large as all that a small process uses. */
-const char *malloc_conf = "tcache_max:4096";
+ * as large as all that a small process uses.
+ *
+ * By default it also returns each allocation of 8 MiB to the system at once. Large scrapes,
+ * requests and responses have such buffers, and would spend a third of their time on page faults.
+ */
+const char *malloc_conf = "tcache_max:4096,oversize_threshold:33554433";
 #endif
 
 static struct {
