@@ -52,7 +52,7 @@ class Store:
     """A system under test. `nodes` are its processes, `writer` and `reader` clients for writes and for queries.
 
     A subclass has make_nodes(setup, options), whose first process takes writes and whose last takes queries. It also
-    has compact(), which brings all data into its final form, and stored_bytes(), the size of that without a WAL."""
+    has stored_bytes(), the size of the compacted data without a WAL."""
 
     ready_path = "/-/ready"
     exact = True  # Its PromQL has Prometheus' definitions, and it keeps every bit of a value.
@@ -71,6 +71,10 @@ class Store:
 
     def __str__(self):
         return self.name
+
+    def compact(self) -> None:
+        """Brings all data into its final form."""
+        raise NotImplementedError
 
     def version(self):
         """Returns the first version number that the program prints, or the date of its build. A program that was built
@@ -287,6 +291,9 @@ class Prometheus(Peer):
             "--storage.tsdb.retention.time=100y",
             "--web.listen-address={address}",
             "--web.enable-remote-write-receiver",
+            "--web.remote-write-receiver.accepted-protobuf-messages=prometheus.WriteRequest",
+            "--web.remote-write-receiver.accepted-protobuf-messages=io.prometheus.write.v2.Request",
+            "--web.enable-otlp-receiver",
             "--web.enable-admin-api",
             "--query.max-samples=2000000000",
             "--query.timeout=10m",
