@@ -1,6 +1,6 @@
-/* The text index of a head. A search that has read some pushes leaves a filter for each batch of
- * them, as a block has for each chunk. So the threads of the search share that work, and one that
- * ends early indexes no more than it has read. */
+/* The text index of a head. A search that is about to read some pushes builds a filter for each
+ * batch of them, as a block has for each chunk. So the threads of the search share that work, and
+ * one that ends early indexes no more than it has read. */
 #include "view_private.h"
 
 #include "tide/base/code_probe.h"
@@ -23,9 +23,9 @@ static bool lacks_filter(const struct tide__chunk *chunk)
     return chunk->push != NULL && filter_for(chunk->push) == NULL;
 }
 
-/* Gives one filter to `count` chunks, which are pushes. */
+/* Gives one filter to `count` chunks, which are pushes, and tests it for the query. */
 static enum tide_err build(const struct tide_logs_view *view, struct tide__chunk *const *batch,
-                           size_t count, size_t bytes)
+                           size_t count, size_t bytes, bool *may_match)
 {
     struct tide_query_memory memory = {.limits = view->select.limits};
     struct tide_logs_decoder *decoder = tide_logs_decoder_new();
@@ -41,41 +41,50 @@ static enum tide_err build(const struct tide_logs_view *view, struct tide__chunk
         err = tide_logs_term_filter_new(encoded, count, bytes, decoder, &filter);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         tide_push_index_attach(batch[i]->push->indexes, TIDE__INDEX_TEXT, &filter->base);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        err = tide_logs_term_filters_test((const struct tide_logs_term_filter *[]){filter}, 1,
+                                          view->select.hints.predicate, view->select.limits,
+                                          may_match);
         tide_push_index_unref(&filter->base);
+    }
     tide_logs_decoder_free(decoder);
     tide_query_memory_deinit(&memory);
     return err == TIDE_OK ? tide__view_check(view) : err;
 }
 
-void tide__pushes_index_text(const struct tide_logs_view *view, struct tide__chunk *const *chunks,
+bool tide__pushes_index_text(const struct tide_logs_view *view, struct tide__chunk *const *chunks,
                              size_t count)
 {
     const size_t batch_bytes = tide_knobs.log_head_filter_bytes;
-    size_t left_bytes = 0, bytes = 0, taken = 0;
+    size_t left_bytes = 0, bytes = 0, taken = 0, ruled_out = 0;
     struct tide__chunk **batch;
     enum tide_err err = TIDE_OK;
 
     /* A live tail reads each push only once. */
     if (view->select.received_from_ms > 0 ||
         !tide_logs_term_filter_serves(view->select.hints.predicate))
-        return;
+        return true;
     for (size_t i = 0; i < count; i++)
         left_bytes += lacks_filter(chunks[i]) ? chunks[i]->bytes : 0;
-    batch =
-        left_bytes < batch_bytes / 4 ? NULL : tide_mem_array(count, sizeof(struct tide__chunk *));
+    /* So few wait for the next search, which finds further pushes beside them. */
+    if (left_bytes < batch_bytes / 4)
+        return true;
+    batch = tide_mem_array(count, sizeof(struct tide__chunk *));
     for (size_t i = 0; batch != NULL && err == TIDE_OK && i < count; i++) {
+        bool may_match = true;
+
         if (lacks_filter(chunks[i])) {
             batch[taken++] = chunks[i];
             bytes += chunks[i]->bytes;
         }
-        /* A small rest waits for the next search, which finds further pushes beside it. */
-        if (taken > 0 && bytes >= (i + 1 < count ? batch_bytes : batch_bytes / 4)) {
-            err = build(view, batch, taken, bytes);
-            taken = bytes = 0;
-        }
+        if (taken == 0 || (bytes < batch_bytes && i + 1 < count))
+            continue;
+        err = build(view, batch, taken, bytes, &may_match);
+        ruled_out += err == TIDE_OK && !may_match ? taken : 0;
+        taken = bytes = 0;
     }
     tide_mem_free(batch);
+    return ruled_out < count;
 }
 
 /* ---- Selecting ---- */

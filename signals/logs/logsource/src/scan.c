@@ -389,19 +389,18 @@ static enum tide_err query_read(void *state, struct tide_logs_part *part, void *
 {
     const struct tide__read *read = tide__scan_read(state);
     const struct tide_waiter before = tide_waiter_set(tide_query_waiter(read->view->select.limits));
+    const struct tide__part *planned = part->state;
     struct query_sink to = {sink, context};
     enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(part->state != NULL); /* A part is read or skipped once. */
-    if (sink != NULL) {
-        const struct tide__part *planned = part->state;
+    if (sink != NULL &&
+        tide__pushes_index_text(read->view, planned->chunks, planned->chunk_count)) {
         struct tide__part_reader *reader = *scratch;
 
         err = tide__part_read(read, part->state, &read->view->select.hints, &reader,
                               &(struct tide__part_sink){.context = &to, .batch = batch_pass}, diag);
         *scratch = reader;
-        if (err == TIDE_OK)
-            tide__pushes_index_text(read->view, planned->chunks, planned->chunk_count);
     }
     tide_waiter_set(before);
     tide__part_free(part->state);

@@ -191,8 +191,8 @@ void tide__pushes_prune_by_streams(struct tide_logs_view *view, bool only_lists)
 /* Takes out those whose text index rules out the predicate (push_text.c). */
 void tide__pushes_prune_by_text(struct tide_logs_view *view);
 /* Gives a text index to the pushes among some chunks, if the query could have used one. Without
- * memory, they stay without. Threads: any. */
-void tide__pushes_index_text(const struct tide_logs_view *view, struct tide__chunk *const *chunks,
+ * memory, they stay without. Returns false if that has ruled out all chunks. Threads: any. */
+bool tide__pushes_index_text(const struct tide_logs_view *view, struct tide__chunk *const *chunks,
                              size_t count);
 
 /* ---- Tombstones (view.c). Threads: any. ---- */
