@@ -18,6 +18,10 @@
 /* Allocations from this size on ask the memory budget, which costs less than filling them. Arenas
  * and buffers reach it early as they grow. */
 #define CHECKED_BYTES_MIN ((size_t)256 << 10)
+/* From 16 KiB on, jemalloc clears used memory by returning its pages to the system, which
+ * interrupts all cores. That suits a table that stays sparse. Requests fill theirs, so up to this
+ * size they clear them themselves. */
+#define CLEARED_BYTES_MAX ((size_t)1 << 20)
 
 static struct tide__fault fault;
 static atomic_bool in_arenas;
@@ -43,7 +47,16 @@ static void count_live(long delta)
 
 static void *allocate_resident(size_t bytes, bool is_zeroed)
 {
-    return is_zeroed ? calloc(1, bytes) : malloc(bytes);
+    void *memory;
+
+    if (!is_zeroed)
+        return malloc(bytes);
+    if (bytes > CLEARED_BYTES_MAX || tide__memory_consumer() == NULL)
+        return calloc(1, bytes);
+    memory = malloc(bytes);
+    if (memory != NULL)
+        explicit_bzero(memory, bytes); /* The compiler would turn memset() into calloc(). */
+    return memory;
 }
 
 /* If the spill file cannot grow, the last of the resident memory is used. After that, to fail or to
