@@ -235,12 +235,12 @@ void tide__postings_view(const struct tide__postings *postings, uint32_t handle,
  * container, and for each container its header, key and type. */
 static uint64_t bitmap_bytes(const roaring_bitmap_t *bitmap)
 {
-    const uint64_t container_bytes = 16 + sizeof(void *) + 2 + 1;
-    roaring_statistics_t stats;
+    /* The portable form has about 8 bytes of these, too. */
+    const uint64_t container_bytes = 16 + sizeof(void *) + 2 + 1 - 8;
 
-    roaring_bitmap_statistics(bitmap, &stats);
-    return sizeof(*bitmap) + stats.n_containers * container_bytes + stats.n_bytes_array_containers +
-           stats.n_bytes_run_containers + stats.n_bytes_bitset_containers;
+    /* roaring_bitmap_statistics() would visit each id, while writes wait for the lock. */
+    return sizeof(*bitmap) + (uint64_t)bitmap->high_low_container.size * container_bytes +
+           roaring_bitmap_portable_size_in_bytes(bitmap);
 }
 
 uint64_t tide__postings_bytes(const struct tide__postings *postings)
