@@ -785,7 +785,7 @@ static struct tide_slice refusal_text(const struct write_request *request)
         return TIDE_SLICE("too many HA replicas write this series (ha.replica_label)");
     return tide_slice_str(
         request->refused_why == TIDE_ERR_LIMIT
-            ? "more than 10 million series or 28 GiB of samples of a tenant in a shard"
+            ? "more than 100 million series or 28 GiB of samples of a tenant in a shard"
             : tide_err_text(request->refused_why));
 }
 

@@ -16,8 +16,8 @@
 #include "tide/object/migration.h"
 #include "tide/traceingest/traceingest.h"
 
-/* References the distributor remembers: 16-byte slots, so at most 1 GiB. */
-#define CACHE_SERIES_MAX (32u << 20)
+/* References the distributor remembers: 16-byte slots, so at most 4 GiB, if there is room. */
+#define CACHE_SERIES_MAX (192u << 20)
 
 /* Returns the number of threads for the Raft groups. These do about half of an ingester's work, and
  * each of them sends frames of its own. With a thread for each core, a sample of a cluster cost a

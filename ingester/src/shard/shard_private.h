@@ -119,7 +119,9 @@ struct uploads {
 /* Checkpoints have a ref_base for each bucket, so this is part of their format. */
 #define TIDE__HEAD_BUCKETS 256u
 /* Most series of one tenant in one shard, whatever its limits are. */
-#define TIDE__SERIES_MAX 10000000u
+#define TIDE__SERIES_MAX 100000000u
+/* The limit until the log has settings. Applying the log depends on it, so it must not change. */
+#define TIDE__SERIES_MAX_UNSET 10000000u
 /* Limit for ref_base. A tenant whose successor would exceed it is kept, even if it is empty. */
 #define TIDE__REF_BASE_MAX (UINT32_C(1) << 30)
 

@@ -30,7 +30,7 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
     state->ingester = ingester;
     /* These settings apply until the log has others. */
     state->settings = (struct shard_settings){.tenants_max = TIDE__TENANTS_MAX_NONE,
-                                              .series_max = TIDE__SERIES_MAX};
+                                              .series_max = TIDE__SERIES_MAX_UNSET};
     state->time = TIDE__TIME_NONE;
     atomic_init(&state->now_ms, INT64_MIN);
     atomic_init(&state->epoch, tide_epoch_current());

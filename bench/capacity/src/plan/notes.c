@@ -87,8 +87,8 @@ static void add_warnings(const struct capacity_plan *plan, struct notes *out)
                 i == RESOLUTION_5M ? "5 minutes" : "1 hour");
     if (plan->load.series > RECEIVER_SERIES_MAX)
         add(out,
-            "A distributor caches 33 million series. The others take more CPU time than planned, "
-            "unless the senders are divided among %.0f distributors.",
+            "A distributor gets the memory to cache 33 million series. The others take more CPU "
+            "time than planned, unless the senders are divided among %.0f distributors.",
             ceil(plan->load.series / RECEIVER_SERIES_MAX));
     if (plan->nodes > TESTED_NODES_MAX)
         add(out,

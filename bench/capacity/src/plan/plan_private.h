@@ -15,7 +15,7 @@
 #define MEMORY_FULL_MAX 0.75
 #define DISK_FULL_MAX 0.80
 
-/* A distributor caches the references of at most so many series. */
+/* A distributor gets the memory to cache the references of at most so many series. */
 #define RECEIVER_SERIES_MAX 33554432.0
 
 struct capacity_machine {

@@ -25,8 +25,7 @@
 #define TIDE_PLACEMENT_SHARDS_PER_DISK 8u
 #define TIDE_PLACEMENT_SHARD_BYTES_MAX (UINT64_C(2) << 40)
 
-/* The default of cluster.split_series. A tenant may have 10 million series in a shard, so a shard
- * of this size can still take a rollout that replaces all its series before it is split. */
+/* The default of cluster.split_series. The pauses of checkpoints and splits grow with a shard. */
 #define TIDE_PLACEMENT_SPLIT_SERIES_DEFAULT 4000000
 
 enum tide_resource { TIDE_RESOURCE_DISK, TIDE_RESOURCE_MEMORY, TIDE_RESOURCES };
