@@ -316,8 +316,9 @@ static void groups_to_original(const struct subject *s, struct tide__re2_text *g
 
 /* ---- Compiling and matching ---- */
 
-/* Compiles a pattern in RE2's syntax. */
-static enum tide_err compile(struct tide_slice text, struct tide_regex **out,
+/* Compiles a pattern in RE2's syntax. A query does not pay for a stored one, which it cannot avoid.
+ */
+static enum tide_err compile(struct tide_slice text, bool is_stored, struct tide_regex **out,
                              struct tide_diag *diag)
 {
     struct tide_regex *regex = tide_mem_new(sizeof(*regex));
@@ -329,7 +330,8 @@ static enum tide_err compile(struct tide_slice text, struct tide_regex **out,
     switch (tide__re2_new((const char *)text.ptr, text.len, &regex->re2, reason)) {
     case TIDE__RE2_OK:
         err = TIDE_ERR_NO_MEMORY;
-        if (!tide_memory_reserve_here(tide__re2_bytes_max(regex->re2), &regex->automaton))
+        if (!is_stored &&
+            !tide_memory_reserve_here(tide__re2_bytes_max(regex->re2), &regex->automaton))
             break;
         regex->group_count = tide__re2_group_count(regex->re2);
         *out = regex;
@@ -385,14 +387,14 @@ static enum tide_err new_anchored(struct tide_slice pattern, bool is_stored,
         text.len -= strlen(ANCHOR_START);
     }
     if (err == TIDE_OK)
-        err = compile(text, out, diag);
+        err = compile(text, is_stored, out, diag);
     tide_buf_deinit(&translated);
     return err;
 }
 
 /* Sets regex->aligned for its valid pattern in RE2's syntax. */
 static enum tide_err compile_aligned(struct tide_regex *regex, struct tide_slice text,
-                                     struct tide_diag *diag)
+                                     bool is_stored, struct tide_diag *diag)
 {
     struct tide_buf wrapped = {0};
     enum tide_err err;
@@ -403,7 +405,7 @@ static enum tide_err compile_aligned(struct tide_regex *regex, struct tide_slice
     tide_buf_str(&wrapped, ")");
     err = tide_buf_ok(&wrapped);
     if (err == TIDE_OK)
-        err = compile(tide_buf_view(&wrapped), &regex->aligned, diag);
+        err = compile(tide_buf_view(&wrapped), is_stored, &regex->aligned, diag);
     tide_buf_deinit(&wrapped);
     return err;
 }
@@ -420,9 +422,9 @@ static enum tide_err new_search(struct tide_slice pattern, bool is_stored, struc
     if (err == TIDE_OK)
         err = translate(pattern, &translated, &closed, is_stored, diag);
     if (err == TIDE_OK)
-        err = compile(tide_buf_view(&translated), &regex, diag);
+        err = compile(tide_buf_view(&translated), is_stored, &regex, diag);
     if (err == TIDE_OK && tide_slice_find(pattern, TIDE_SLICE("\\B")) != SIZE_MAX)
-        err = compile_aligned(regex, tide_buf_view(&translated), diag);
+        err = compile_aligned(regex, tide_buf_view(&translated), is_stored, diag);
     if (err == TIDE_OK)
         *out = regex;
     else

@@ -283,6 +283,10 @@ static void test_memory_budget__regular_expressions_reserve_their_automata(void 
     assert_int_equal(tide_memory_verdict(&model.a.consumer), TIDE_MEMORY_TOO_LARGE);
     tide_memory_work_for(&model.b.consumer);
     tide_regex_free(regexes[--count]); /* This one has outlived its query. */
+    for (size_t i = count; i < 1000; i++)
+        assert_int_equal(tide_regex_restore(TIDE_SLICE("a+b"), &regexes[i], NULL), TIDE_OK);
+    for (size_t i = count; i < 1000; i++)
+        tide_regex_free(regexes[i]);
     tide_memory_work_for(&model.a.consumer);
     while (count > 0)
         tide_regex_free(regexes[--count]);

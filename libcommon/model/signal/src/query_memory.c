@@ -184,7 +184,7 @@ enum tide_err tide_query_memory_explain(const struct tide_query_limits *limits, 
                              "%s has no memory for queries: %.0f MiB of %.0f are in use", process,
                              mib(stats.resident_bytes), mib(stats.capacity_bytes));
     return tide_diag_err(diag, TIDE_ERR_EXECUTION,
-                         "%s has too little memory for this query: it held %.1f MiB, and the "
+                         "%s has too little memory for this query: it asked for %.1f MiB, and the "
                          "process needs %.0f MiB of %.0f for other purposes than queries. Select "
                          "fewer series, or add memory",
                          process, mib(limits->memory_peak_bytes + limits->consumer->asked_bytes),

@@ -34,7 +34,7 @@ bool tide_regex_expand(const struct tide_regex *regex, struct tide_slice text,
 TIDE_CHECK_RESULT enum tide_err
 tide_regex_new_search(struct tide_slice pattern, struct tide_regex **out, struct tide_diag *diag);
 /* These compile a pattern that has been accepted before, as that of a tombstone. It must open
- * whatever it costs, so its repetitions are not limited. */
+ * whatever it costs, so its repetitions are not limited, and its automaton is not reserved. */
 TIDE_CHECK_RESULT enum tide_err tide_regex_restore(struct tide_slice pattern,
                                                    struct tide_regex **out, struct tide_diag *diag);
 TIDE_CHECK_RESULT enum tide_err tide_regex_restore_search(struct tide_slice pattern,
