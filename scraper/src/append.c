@@ -42,19 +42,26 @@ static enum tide_err too_much_memory(struct tide__appender *a)
                          "the response needs more memory than scraper.max_scrape_memory");
 }
 
-/* Compresses the records if they have become large, and checks the limits of memory and time. */
-static enum tide_err check_limits(struct tide__appender *a)
+static bool exceeds_memory(const struct tide__appender *a)
 {
     const size_t bytes = a->earlier.bytes + a->request.len + a->metadata.len + a->exemplars.len +
                          a->classic.bytes + a->renames.bytes + a->body->rest.len +
                          tide__series_cache_bytes(&a->cache);
 
+    return bytes > a->in.bytes_max;
+}
+
+/* Compresses the records if they have become large, and checks the limits of memory and time. */
+static enum tide_err check_limits(struct tide__appender *a)
+{
+    const bool compresses =
+        a->request.len > a->in.plain_bytes_max || (a->request.len > 0 && exceeds_memory(a));
+
     a->unchecked_bytes = 0;
-    if (bytes > a->in.bytes_max)
-        return too_much_memory(a);
-    if (a->request.len > a->in.plain_bytes_max &&
-        tide__packed_list_add(&a->earlier, &a->request) != TIDE_OK)
+    if (compresses && tide__packed_list_add(&a->earlier, &a->request) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
+    if (exceeds_memory(a))
+        return too_much_memory(a);
     return a->body->check != NULL ? a->body->check(a->body->context, a->diag) : TIDE_OK;
 }
 
