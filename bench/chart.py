@@ -12,6 +12,8 @@ PANELS = [
     ("2 million series, disk for six minutes: bytes per sample", "2 million", "disk bytes per sample"),
     ("Disk after compaction: bytes per sample", "A node exporter", "each 15 s: bytes a sample"),
     ("3.6 million short-lived series, queries: ms", "3.6 million", "geometric mean of the queries, warm, ms"),
+    ("Recent logs, the newest errors: CPU ms", "500,000 recent", "the newest errors, CPU ms"),
+    ("Recent logs, lines by app: CPU ms", "500,000 recent", "lines by app, CPU ms"),
     ("Label names of a metric: ms", "Small requests", "label names of a metric, ms"),
     ("3.6 million short-lived series, compaction: CPU s", "3.6 million", "CPU s to compact"),
     ("Flushing histograms: CPU s per million", "5,000 native", "writing blocks, CPU s per M samples"),
