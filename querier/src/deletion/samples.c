@@ -101,34 +101,74 @@ static enum tide_err delete_all(const struct deletion *deletion, const struct se
 
 /* ---- Downsampled data, which loses whole intervals ---- */
 
-/* Returns the coarsest resolution that is all that some selected series has around a time, or 0.
- * An error does not end the deletion, which may be the remedy for a damaged block: the source
- * still reports the resolutions of the blocks that it could not read. */
-static int64_t resolution_at(struct call *call, const struct selection *selections, size_t count,
-                             int64_t time_ms)
+/* One end of the range of a deletion. */
+struct bound {
+    int64_t time_ms;
+    int64_t resolution_ms; /* The coarsest one that the deletion may meet there, or 0. */
+};
+
+/* Raises the resolution of a bound to the coarsest one that is all that some selected series has
+ * around it. */
+static enum tide_err look_around(struct call *call, struct tide_select select, struct bound *bound,
+                                 struct tide_diag *diag)
 {
     const struct tide_source *source = &call->querier->source;
     const int64_t coarsest_ms = tide_resolutions_ms[TIDE_RESOLUTIONS - 1];
     unsigned resolutions_read[TIDE_OVERLAPS] = {0};
+    struct tide_series_set *set;
+    enum tide_err err;
 
-    if (time_ms <= -TIDE_TIME_MS_MAX || time_ms >= TIDE_TIME_MS_MAX) /* The range is open. */
-        return 0;
-    for (size_t i = 0; i < count; i++) {
-        struct tide_select select = selections[i].select;
-        struct tide_diag ignored = {{0}};
-        struct tide_series_set *set;
+    select.present = false;
+    select.mint_ms = tide_downsample_interval_start(bound->time_ms, coarsest_ms);
+    select.maxt_ms = tide_downsample_interval_end(bound->time_ms, coarsest_ms);
+    select.downsample.resolutions_read = resolutions_read;
+    err = source->select(source->context, &select, &call->limits, &set, diag);
+    if (err != TIDE_OK)
+        return err;
+    set->ops->free(set);
+    for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
+        if ((resolutions_read[TIDE_OVERLAP_ANY] & 1u << i) != 0 &&
+            tide_resolutions_ms[i] > bound->resolution_ms)
+            bound->resolution_ms = tide_resolutions_ms[i];
+    return TIDE_OK;
+}
 
-        select.present = false;
-        select.mint_ms = tide_downsample_interval_start(time_ms, coarsest_ms);
-        select.maxt_ms = tide_downsample_interval_end(time_ms, coarsest_ms);
-        select.downsample.resolutions_read = resolutions_read;
-        if (source->select(source->context, &select, &call->limits, &set, &ignored) == TIDE_OK)
-            set->ops->free(set);
-    }
-    for (size_t i = TIDE_RESOLUTIONS; i-- > 0;)
-        if ((resolutions_read[TIDE_OVERLAP_ANY] & 1u << i) != 0)
-            return tide_resolutions_ms[i];
-    return 0;
+/* Sets the resolution of a bound from the catalog. That reads no block and selects no series, so it
+ * works with a damaged block and in a flood. */
+static enum tide_err list_resolution(struct call *call, struct bound *bound)
+{
+    struct tide_matcher none;
+    const struct tide_select select = {.tenant = call->tenant,
+                                       .matchers = &none,
+                                       .matcher_count = 1,
+                                       .downsample.only_lists_blocks = true};
+    enum tide_err err;
+
+    if (bound->time_ms <= -TIDE_TIME_MS_MAX || bound->time_ms >= TIDE_TIME_MS_MAX)
+        return TIDE_OK; /* The range is open. */
+    err = tide_matcher_init(&none, TIDE_MATCH_EQ, TIDE_SLICE("__none__"), TIDE_SLICE("none"),
+                            call->memory.arena, &call->diag);
+    if (err != TIDE_OK)
+        return err;
+    do
+        err = look_around(call, select, bound, &call->diag);
+    while (tide__call_retry(call, &err, &call->diag));
+    tide_matcher_release(&none);
+    return err;
+}
+
+/* Lowers the resolution of a bound to that of the selected series. An error leaves it, and does not
+ * end the deletion, which may be the remedy. */
+static void narrow_resolution(struct call *call, const struct selection *selections, size_t count,
+                              struct bound *bound)
+{
+    struct bound narrow = {.time_ms = bound->time_ms};
+    struct tide_diag ignored = {{0}};
+
+    for (size_t i = 0; i < count && narrow.resolution_ms < bound->resolution_ms; i++)
+        if (look_around(call, selections[i].select, &narrow, &ignored) != TIDE_OK)
+            return;
+    *bound = narrow;
 }
 
 /* Refuses a deletion that would reach beyond its range, and names the range that it would have. */
@@ -138,17 +178,23 @@ static enum tide_err check_whole_intervals(struct deletion *deletion,
     const int64_t min_ms = deletion->scope.min_ms, max_ms = deletion->scope.max_ms;
     struct tide_query_limits *limits = &deletion->call->limits;
     const int64_t deadline_mono_ms = limits->deadline_mono_ms;
-    int64_t first_ms, last_ms, start_ms = min_ms, end_ms = max_ms;
+    struct bound first = {.time_ms = min_ms}, last = {.time_ms = max_ms};
+    int64_t start_ms = min_ms, end_ms = max_ms;
     char start[TIDE_RFC3339_TEXT_MAX], end[TIDE_RFC3339_TEXT_MAX];
+    enum tide_err err = list_resolution(deletion->call, &first);
 
+    if (err == TIDE_OK)
+        err = list_resolution(deletion->call, &last);
+    if (err != TIDE_OK)
+        return err;
     limits->deadline_mono_ms = tide_clock_mono_ms() + LOOK_MS_MAX;
-    first_ms = resolution_at(deletion->call, selections, count, min_ms);
-    last_ms = resolution_at(deletion->call, selections, count, max_ms);
+    narrow_resolution(deletion->call, selections, count, &first);
+    narrow_resolution(deletion->call, selections, count, &last);
     limits->deadline_mono_ms = deadline_mono_ms;
-    if (first_ms != 0)
-        start_ms = tide_downsample_interval_start(min_ms, first_ms);
-    if (last_ms != 0)
-        end_ms = tide_downsample_interval_end(max_ms, last_ms);
+    if (first.resolution_ms != 0)
+        start_ms = tide_downsample_interval_start(min_ms, first.resolution_ms);
+    if (last.resolution_ms != 0)
+        end_ms = tide_downsample_interval_end(max_ms, last.resolution_ms);
     if (start_ms == min_ms && end_ms == max_ms)
         return TIDE_OK;
     return tide_diag_err(&deletion->call->diag, TIDE_ERR_INVALID,

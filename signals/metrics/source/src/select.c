@@ -239,8 +239,8 @@ static void report_resolution(const struct selection *s, size_t i,
         use->resolutions_read[TIDE_OVERLAP_CUT_END] |= bit;
 }
 
-/* After an error, any of the chosen blocks may have selected series. The catalog has their
- * resolutions, so a deletion learns how far it would reach without reading them. */
+/* The catalog has the resolutions of the chosen blocks, so a deletion learns how far it may reach
+ * without reading them. */
 static void report_all_resolutions(const struct selection *s)
 {
     const struct tide_downsample_hints *use = &s->select.downsample;
@@ -427,14 +427,16 @@ enum tide_err tide__storage_select(void *context, const struct tide_select *sele
     if (err == TIDE_OK)
         err = recent->select(recent->context, &s.select, limits, &set, diag);
     s.select.catalog = NULL;
-    if (err == TIDE_OK) {
-        err = tide__block_query_open(&s.query, diag);
-        if (err == TIDE_OK)
-            err = select_all(&s, set, out, diag);
-        else
-            set->ops->free(set);
-        if (err != TIDE_OK)
-            report_all_resolutions(&s);
+    if (err == TIDE_OK)
+        err = select->downsample.only_lists_blocks ? tide__block_list_finish(&s.query.list)
+                                                   : tide__block_query_open(&s.query, diag);
+    if (err == TIDE_OK && select->downsample.only_lists_blocks) {
+        report_all_resolutions(&s);
+        *out = set;
+    } else if (err == TIDE_OK) {
+        err = select_all(&s, set, out, diag);
+    } else if (set != NULL) {
+        set->ops->free(set);
     }
     tide_mem_free(s.inputs);
     for (size_t i = 0; s.blocks != NULL && i < s.query.list.block_count; i++)

@@ -72,9 +72,10 @@ struct tide_downsample_hints {
     enum tide_downsample_need need;
     int64_t window_ms; /* The length of the windows, or the lookback. */
     /* NULL, or a set for each case in downsample_overlap.h. Bit i is set if that case holds where
-     * selected series have only tide_resolutions_ms[i], and that is above resolution_max_ms. If
-     * blocks cannot be read, they count as if they had such series. */
+     * selected series have only tide_resolutions_ms[i], and that is above resolution_max_ms. */
     unsigned *resolutions_read;
+    /* No block is opened. In resolutions_read, each counts as if it had selected series. */
+    bool only_lists_blocks;
 };
 
 /* Base of the number of samples in the start timestamp of a sum. No real sample starts this
