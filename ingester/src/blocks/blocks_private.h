@@ -24,6 +24,9 @@ TIDE_CHECK_RESULT enum tide_err tide__flusher_start(struct tide_ingester *ingest
 void tide__flusher_stop(struct tide_ingester *ingester);
 /* Makes the flusher look for due shards now. Threads: any. */
 void tide__flusher_wake(struct tide_ingester *ingester);
+
+/* ---- flush_requests.c ---- */
+
 /* Puts the items that a deletion would take from a head into a block, where its tombstone only
  * hides them. Errors, with diag: TIDE_ERR_NOT_LEADER, TIDE_ERR_FENCED, TIDE_ERR_FORBIDDEN,
  * TIDE_ERR_UNAVAILABLE. */
