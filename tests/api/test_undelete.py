@@ -59,6 +59,14 @@ class Undelete(unittest.TestCase):
         admin(self.node, "compact?wait=true")
         self.assert_counts(ALL)
 
+    def test_a_selector_that_is_refused_keeps_the_earlier_ones_from_deleting(self):
+        self.fill()
+        large = '{a=~"%s"}' % ("[a-c]{1000}" * 60)
+        query = urllib.parse.urlencode([("match[]", "m"), ("match[]", large)])
+        reply = self.node.request("POST", f"{SAMPLES}?{query}", headers=TENANT)
+        self.assertEqual((reply.status, b"too large for a deletion" in reply.body), (400, True), reply)
+        self.assert_counts(ALL)
+
     def test_it_works_after_a_compaction_and_the_loss_of_the_disk(self):
         self.fill()
         deletions = self.delete_all()

@@ -10,9 +10,6 @@
 #include "tide/base/units.h"
 #include "tide/signal/item_ids.h"
 
-/* Limit for the size of the regular expressions of one deletion: some milliseconds to compile. */
-#define INSTRUCTIONS_MAX 50000u
-
 /* Tombstones of pushes get this fraction of the room for tombstones; the rest is for deletions. */
 #define PUSH_PART 2u
 
@@ -275,7 +272,7 @@ static bool is_too_complex(const struct tide_tombstone *t)
     for (size_t i = 0; i < t->line_filter_count; i++)
         if (t->line_filters[i].regex != NULL)
             instructions += tide_regex_instructions(t->line_filters[i].regex);
-    return instructions > INSTRUCTIONS_MAX;
+    return instructions > TIDE_TOMBSTONE_INSTRUCTIONS_MAX;
 }
 
 static enum tide_err explain_limit(uint32_t id, struct tide_diag *diag)

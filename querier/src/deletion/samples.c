@@ -239,7 +239,8 @@ static enum tide_err serve(struct deletion *deletion)
             err = list.err;
         }
         if (err == TIDE_OK &&
-            (instructions += instructions_of(&selection.select)) > INSTRUCTIONS_MAX)
+            (instructions_of(&selection.select) > TIDE_TOMBSTONE_INSTRUCTIONS_MAX ||
+             (instructions += instructions_of(&selection.select)) > INSTRUCTIONS_MAX))
             err = tide_diag_err(&call->diag, TIDE_ERR_INVALID,
                                 "the regular expressions are too large for a deletion: split them");
     }

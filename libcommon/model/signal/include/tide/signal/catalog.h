@@ -87,6 +87,8 @@ static inline uint64_t tide_block_part(const struct tide_block_entry *entry, uin
  * others. It applies to all blocks, also to later ones, and its max_ms advances with the time. The
  * index differs between settings, and stays the same as long as a setting does. */
 #define TIDE_TOMBSTONE_RETENTION (UINT64_C(1) << 63)
+/* Limit for the regular expressions of a new tombstone: some milliseconds to compile. */
+#define TIDE_TOMBSTONE_INSTRUCTIONS_MAX 50000u
 
 /* A condition on a log line, as in LogQL. TIDE_MATCH_EQ: the line contains the text. TIDE_MATCH_RE:
  * the regular expression is found in it. TIDE_MATCH_NE and TIDE_MATCH_NRE are their negations. */
