@@ -130,14 +130,16 @@ int tide__bench_load(int argc, char **argv)
     printf("{\"bench\":\"load\",\"series\":%u,\"scrapes\":%u,\"connections\":%u,"
            "\"start_ms\":%lld,\"requests\":%llu,\"samples_acked\":%llu,\"bytes\":%llu,"
            "\"seconds\":%.3f,\"samples_per_second\":%.0f,\"cpu_seconds\":%.3f,\"failures\":%llu,"
-           "\"retries\":%llu,\"latency_p50_ms\":%.3f,\"latency_p99_ms\":%.3f}\n",
+           "\"retries\":%llu,\"latency_p50_ms\":%.3f,\"latency_p99_ms\":%.3f,"
+           "\"latency_max_ms\":%.3f}\n",
            o->fleet.series_count, o->scrape_count, o->connections, (long long)a.start_ms,
            (unsigned long long)stats.requests + stats.failures, (unsigned long long)stats.samples,
            (unsigned long long)stats.bytes, seconds, (double)stats.samples / seconds,
            (double)(cpu[1].tv_sec - cpu[0].tv_sec) +
                (double)(cpu[1].tv_nsec - cpu[0].tv_nsec) / 1e9,
            (unsigned long long)stats.failures, (unsigned long long)stats.retries,
-           milliseconds(&stats.latencies, 0.5), milliseconds(&stats.latencies, 0.99));
+           milliseconds(&stats.latencies, 0.5), milliseconds(&stats.latencies, 0.99),
+           milliseconds(&stats.latencies, 1));
     if (err != TIDE_OK)
         fprintf(stderr, "tidemark bench load: %s\n", tide_err_text(err));
     if (stats.failures > 0)
