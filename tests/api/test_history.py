@@ -132,7 +132,8 @@ class History(unittest.TestCase):
         self.assert_fenced(first, 2)
         second.stop()
         before = files(self.store + "/store")
-        self.assert_fenced(self.restart(first), 2)
+        first.stop()
+        self.assert_fenced(first.start(), 2)
         self.assertEqual((counts(first, tenant="b"), files(self.store + "/store")), (ALL, before))
 
     def test_a_takeover_does_not_shorten_the_retention(self):

@@ -372,7 +372,7 @@ class Attach(unittest.TestCase):
         for node in everyone:
             shutil.rmtree(node.data_dir)
             shutil.copytree(snapshots + "/" + node.name, node.data_dir)
-        cluster.start().wait_settled()
+        cluster.start_fenced().wait_settled()
 
     def test_volumes_from_a_snapshot_take_over_newer_blocks_but_not_a_split(self):
         more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % self.folder()
@@ -414,7 +414,7 @@ class Attach(unittest.TestCase):
                 write(other, OLD_MS)
                 flush(other)
                 other.await_idle()
-            cluster.start().cli("set", "blocks.take_over=2")
+            cluster.start_fenced().cli("set", "blocks.take_over=2")
             eventually(lambda: flush(node))
             node.await_idle()
             self.assertEqual((counts(node, OLD_MS), counts(node, tiers.NOW_MS)), (ALL, ALL))

@@ -72,8 +72,7 @@ class RepairedStore(unittest.TestCase):
         lose_last_manifests(store)
         damage_old_logs(store_of_old_logs)
         epoch = self.repair(node)
-        cluster.start()
-        cluster.cli("set", "blocks.take_over=%d" % epoch)
+        cluster.start_fenced().cli("set", "blocks.take_over=%d" % epoch)
         self.check(node)
         cluster.compare_digests()
 
@@ -102,7 +101,7 @@ class RepairedStore(unittest.TestCase):
         of_child = {name for name in names(self.hot) if name.startswith("a/2/")}
         damage_old_logs(self.hot)
         epoch = self.repair(node)
-        cluster.start().cli("set", "blocks.take_over=%d" % epoch)
+        cluster.start_fenced().cli("set", "blocks.take_over=%d" % epoch)
         eventually(lambda: flush(node))
         tiers.purge(node)
         self.assertEqual(counts(node, NOW_MS), ALL)

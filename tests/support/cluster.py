@@ -310,6 +310,15 @@ class Cluster:
             node.launch()
         return self.wait_ready(timeout)
 
+    def start_fenced(self):
+        """A fenced process is ready only until it has read the store, so nothing may wait for that."""
+        for node in self.nodes.values():
+            node.launch()
+        for node in self.nodes.values():
+            node.wait_for("/-/healthy")
+        self.wait_status(lambda _: True)
+        return self
+
     def wait_ready(self, timeout=TIMEOUT_S):
         for node in self.nodes.values():
             if node.alive():
