@@ -35,6 +35,7 @@ class Setup:
     make_cluster: object = cluster.Cluster  # Takes the numbers of processes.
     scrape_configs: tuple = ()  # As in prometheus.yml.
     sparse: bool = False  # Series have at most a sample a day.
+    all_protocols: bool = False  # Remote write 2.0 and OTLP are accepted, too.
 
 
 class Process(tidemark.Tidemark):
@@ -279,6 +280,13 @@ class Peer(Store):
 
 
 class Prometheus(Peer):
+    # Debian's version does not know these.
+    protocol_flags = (
+        "--web.remote-write-receiver.accepted-protobuf-messages=prometheus.WriteRequest",
+        "--web.remote-write-receiver.accepted-protobuf-messages=io.prometheus.write.v2.Request",
+        "--web.enable-otlp-receiver",
+    )
+
     def default_program(self):
         return programs.go_program("prometheus")
 
@@ -291,9 +299,7 @@ class Prometheus(Peer):
             "--storage.tsdb.retention.time=100y",
             "--web.listen-address={address}",
             "--web.enable-remote-write-receiver",
-            "--web.remote-write-receiver.accepted-protobuf-messages=prometheus.WriteRequest",
-            "--web.remote-write-receiver.accepted-protobuf-messages=io.prometheus.write.v2.Request",
-            "--web.enable-otlp-receiver",
+            *(self.protocol_flags if setup.all_protocols else []),
             "--web.enable-admin-api",
             "--query.max-samples=2000000000",
             "--query.timeout=10m",

@@ -28,7 +28,7 @@ def runs(bench: Bench, size: str, kinds: tuple[type, ...], **setup: object) -> I
     answers: dict[str, object] = {}
     for spec in bench.specs:
         if issubclass(spec.kind, kinds):
-            with bench.open(spec, settings=NO_SELF_SCRAPE, **setup) as store:
+            with bench.open(spec, settings=NO_SELF_SCRAPE, all_protocols=True, **setup) as store:
                 yield Run(bench, store, size, answers)
 
 
