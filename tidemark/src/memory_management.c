@@ -42,7 +42,7 @@
  *
  * By default it also returns each allocation of 8 MiB to the system at once. Large scrapes,
  * requests and responses have such buffers, and would spend a third of their time on page faults.
- */
+ * The threshold is a byte above 32 MiB, so that a buffer of that size is still kept. */
 const char *malloc_conf = "tcache_max:4096,oversize_threshold:33554433";
 #endif
 

@@ -38,8 +38,7 @@ struct tide__logs_text {
 };
 
 /* Adds the terms of a text. *level is the highest that is wanted, and becomes the highest that its
- * size pays for. Leaves the last
- * chunk open in the decoder. Errors: those of the decoder. */
+ * size pays for. Leaves the last chunk open in the decoder. Errors: those of the decoder. */
 TIDE_CHECK_RESULT enum tide_err tide__logs_terms_add(struct tide_bloom_items *items,
                                                      const struct tide__logs_text *text,
                                                      struct tide_logs_decoder *decoder,
