@@ -168,11 +168,14 @@ static void test_series_room__a_burst_waits_for_the_next_census(void **unused)
     while (offer(flood, TIDE_CANDIDATE_NEW) == TIDE_OK)
         continue;
     assert_int_equal(offer(flood, TIDE_CANDIDATE_NEW), TIDE_ERR_MEMORY_SHORT);
-    assert_int_equal(offer(group_of(0, 0, 1, 1), TIDE_CANDIDATE_NEW), TIDE_OK);
     flood->live = node.live = before + 3 * (flood->live - before);
+    assert_in_range(live_percent(), 75, 77);
+    assert_int_equal(offer(group_of(0, 0, 2, 2), TIDE_CANDIDATE_DERIVED), TIDE_OK);
+    node.facts.now_ms += 2000;
     take_census();
-    assert_in_range(live_percent(), 82, 83);
-    assert_int_equal(offer(flood, TIDE_CANDIDATE_NEW), TIDE_ERR_MEMORY_LIMIT);
+    assert_int_equal(offer(group_of(0, 0, 1, 1), TIDE_CANDIDATE_NEW), TIDE_OK);
+    assert_int_equal(grow(flood, UINT32_MAX), TIDE_ERR_MEMORY_LIMIT);
+    assert_in_range(live_percent(), 81, 82);
 }
 
 static void test_series_room__the_neighbours_of_a_flood_go_on(void **unused)

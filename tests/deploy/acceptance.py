@@ -47,7 +47,7 @@ SHOP_PODS = len(set(TARGETS) - {BROKEN_TARGET})
 RATE_WINDOW_S = 300
 # A job with its rule results that is there all the time, and whose pods keep their names.
 LASTING = 'job="database"'
-FLOOD_TIMES = 2  # It has so many times the series that fit.
+FLOOD_TIMES = 5  # It has so many times the capacity.
 FAULTS_SHOWN = 200
 REPLAY_S_MAX = 900
 EVENT_S_MAX = 300
@@ -151,7 +151,7 @@ class Testbed:
         self.rule_file = write_rules(stack)
         self.stops = []  # The times at which a replica of the pair was stopped.
         self.bucket = stack.enter_context(contextlib.closing(SeaweedFS()))
-        self.fleet = stack.enter_context(Fleet(FLOOD_TIMES * floods.fitting_series(memory_bytes), flood_interval_s))
+        self.fleet = stack.enter_context(Fleet(FLOOD_TIMES * floods.capacity_of(memory_bytes), flood_interval_s))
         self.cluster = self.start_cluster("")
         self.reference = start_reference(stack, self.fleet, self.rule_file, "reference")
         self.pair = [self.start_replica(name, node) for name, node in zip("ab", self.cluster.ingesters)]

@@ -4,8 +4,8 @@ alerts about a dead target and about the flood must fire.
 
     floods.py [--memory-mib N] [--times N] [--seconds N] [--ingesters 1|3] [SENDER...]
 
-The senders are prometheus, vmagent, collector and lines. The flood has `times` as many series as fit, so its sender
-needs some ten times that much memory. How far the other targets fall behind is printed, and not asserted: the scenario
+The senders are prometheus, vmagent, collector and lines. The flood has `times` the capacity that Tidemark states,
+and its sender needs some ten times the memory limit. How far the other targets fall behind is printed, and not asserted: the scenario
 `flood` of the simulation does that. It exits with 77 without the permission to make a control group."""
 import argparse
 import base64
@@ -176,9 +176,9 @@ def limit_memory(stack, processes, memory_bytes):
         process.prefix = group.prefix()
 
 
-def fitting_series(memory_bytes):
-    """One origin gets 85 % of the write limit, which is 85 % of the memory."""
-    return int((memory_bytes * 0.85 * 0.85 - EMPTY_BYTES) / (ID_BYTES + 300))
+def capacity_of(memory_bytes):
+    """It is half of the room below 75 % of the write limit, which is 85 % of the memory."""
+    return int((memory_bytes * 0.85 * 0.75 - EMPTY_BYTES) / 2 / (ID_BYTES + 300))
 
 
 def start_store(stack, ingesters, memory_bytes):
@@ -241,7 +241,7 @@ def check_samples(tide, targets):
 
 def run(sender, ingesters, options):
     memory_bytes = options.memory_mib << 20
-    targets = Targets(int(options.times * fitting_series(memory_bytes)))
+    targets = Targets(int(options.times * capacity_of(memory_bytes)))
     with contextlib.ExitStack() as stack:
         processes = start_store(stack, ingesters, memory_bytes)
         tide = processes[0]

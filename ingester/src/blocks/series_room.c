@@ -9,14 +9,12 @@
 #include "tide/base/code_probe.h"
 #include "tide/base/integer.h"
 
-#include <string.h>
-
 /* The live series of senders may take so much. It is below the critical pressure, so that a series
  * which fits finds room after a flush, although the census is an estimate. */
 #define CEILING_PERCENT (TIDE_MEMORY_CRITICAL_PERCENT - 1)
-/* Admitted series may exceed a share by one part in this many of the reserve. So a flood reaches
- * its share and is refused for good, instead of waiting for ever smaller parts of it. */
-#define SLACK_RESERVE_PART 16u
+/* Within the reserve, new series wait while those that no census has seen take one part in this
+ * many of it. By so much a set can exceed its share. */
+#define UNSEEN_RESERVE_PART 16u
 /* A set is a flood if it has grown by its multiple of one part in this many of the reserve. */
 #define FLOOD_RESERVE_PART 4u
 /* A backfill leaves one part in this many of the reserve to live series. */
@@ -90,30 +88,6 @@ static uint64_t growth_of(const struct series_room *room, uint64_t set)
     return bytes;
 }
 
-/* ---- Series that a census may not have seen yet ---- */
-
-/* Returns the entry of the present second, after emptying those that are over. */
-static struct admitted_series *admitted_at(struct series_room *room, int64_t now_ms)
-{
-    for (int64_t second = now_ms / 1000; second <= now_ms / 1000 + 1; second++) {
-        struct admitted_series *admitted = &room->admitted[second % 2];
-
-        if (admitted->bytes > 0 && admitted->second < now_ms / 1000 - 1)
-            memset(admitted, 0, sizeof(*admitted));
-    }
-    return &room->admitted[now_ms / 1000 % 2];
-}
-
-static uint64_t admitted_to(const struct series_room *room, uint64_t set)
-{
-    uint64_t bytes = UINT64_MAX;
-
-    for (size_t row = 0; row < SKETCH_ROWS; row++)
-        bytes = tide_min_u64(bytes, room->admitted[0].sizes.bytes[row][column_of(set, row)] +
-                                        room->admitted[1].sizes.bytes[row][column_of(set, row)]);
-    return bytes;
-}
-
 /* ---- The room ---- */
 
 /* Returns how much live series may take until the live memory is at a percentage. */
@@ -146,39 +120,27 @@ void tide__room_update(struct series_room *room, const struct room_facts *facts,
     room->live_bytes_before = census->live_bytes;
 }
 
-/* A set, and how much of the room it may take. */
-struct share {
-    uint64_t set;
-    double multiple;
-    uint32_t ceiling_percent; /* The room ends there. */
-};
-
-/* Returns whether a set has used up its share: for certain, or with what the next censuses may
- * find. */
-static bool is_used_up(const struct series_room *room, const struct room_facts *facts,
-                       struct share share, bool is_foreseen)
+/* Returns whether a set has grown by its multiple of the room that is left below a percentage. */
+static bool is_used_up(const struct series_room *room, const struct room_facts *facts, uint64_t set,
+                       double multiple, uint32_t ceiling_percent)
 {
     const struct census *census = &room->census;
     const uint64_t limit = facts->memory.write_limit_bytes, before = room->live_bytes_before;
-    const uint64_t reserve = facts->memory.series_reserve_bytes;
-    const uint64_t slack = is_foreseen ? reserve / SLACK_RESERVE_PART : UINT64_MAX;
-    const uint64_t admitted =
-        tide_excess_u64(room->admitted[0].bytes + room->admitted[1].bytes, slack);
-    uint64_t growth =
-        growth_of(room, share.set) + tide_excess_u64(admitted_to(room, share.set), slack);
-    const uint64_t live =
-        tide_max_u64(census->live_bytes + admitted, facts->awaits_evicted ? before + growth : 0);
-    const bool is_flood = (double)growth >= share.multiple * (double)reserve / FLOOD_RESERVE_PART;
-    /* A flood is what raises the overhead. If it waited to see that last, so would its sender. */
-    const uint64_t rise = is_foreseen || is_flood ? census->rise_bytes : 0;
     const uint64_t reserve_from = bytes_until(census, limit, TIDE_MEMORY_HIGH_PERCENT);
+    uint64_t growth = growth_of(room, set);
+    const uint64_t live =
+        tide_max_u64(census->live_bytes, facts->awaits_evicted ? before + growth : 0);
+    const bool is_flood = (double)growth >= multiple * (double)facts->memory.series_reserve_bytes /
+                                                FLOOD_RESERVE_PART;
+    /* A flood is what raises the overhead. If it waited to see that last, so would its sender. */
+    const uint64_t rise = is_flood ? census->rise_bytes : 0;
     /* The requests of a flood never pause, and so look like overhead. They must not refuse others.
      */
-    const uint64_t left = tide_max_u64(
-        tide_excess_u64(bytes_until(census, limit, share.ceiling_percent), live + rise),
-        is_flood ? 0 : facts->memory.series_room_after_work_bytes);
+    const uint64_t left =
+        tide_max_u64(tide_excess_u64(bytes_until(census, limit, ceiling_percent), live + rise),
+                     is_flood ? 0 : facts->memory.series_room_after_work_bytes);
 
-    if (live + (is_foreseen ? rise : 0) < reserve_from)
+    if (live < reserve_from)
         return false;
     /* Growth below the reserve is free. If no census has seen where that ends, each set has had the
      * same part of its growth there. */
@@ -187,7 +149,26 @@ static bool is_used_up(const struct series_room *room, const struct room_facts *
         growth = (uint64_t)((double)growth * (double)(live + rise - reserve_from) /
                             (double)(live - before));
     }
-    return (double)growth >= share.multiple * (double)left;
+    return (double)growth >= multiple * (double)left;
+}
+
+/* Returns whether so many series are on their way that only a census can tell who may have more. */
+static bool awaits_census(struct series_room *room, const struct room_facts *facts)
+{
+    const struct census *census = &room->census;
+    const int64_t second = facts->now_ms / 1000;
+    uint64_t unseen;
+
+    if (second != room->admitted_second) {
+        room->admitted_before_bytes = second == room->admitted_second + 1 ? room->admitted_bytes : 0;
+        room->admitted_bytes = 0;
+        room->admitted_second = second;
+    }
+    unseen = tide_excess_u64(room->admitted_bytes + room->admitted_before_bytes,
+                             facts->memory.series_reserve_bytes / UNSEEN_RESERVE_PART);
+    return unseen > 0 &&
+           census->live_bytes + census->rise_bytes + unseen >=
+               bytes_until(census, facts->memory.write_limit_bytes, TIDE_MEMORY_HIGH_PERCENT);
 }
 
 /* ---- Refusals ---- */
@@ -228,20 +209,16 @@ static struct refusal *note_refusal(struct series_room *room, const struct room_
  */
 static enum set_scope find_full_set(const struct series_room *room, const struct room_facts *facts,
                                     const struct tide_series_candidate *series,
-                                    const struct sets *sets, bool is_foreseen)
+                                    const struct sets *sets)
 {
     /* Each alert is a new series, and alerts matter most during a flood. So derived series do not
      * pay for the job whose labels they have. */
     if (series->kind == TIDE_CANDIDATE_DERIVED)
-        return is_used_up(room, facts, (struct share){sets->of[SCOPE_METRIC], 1, 100}, is_foreseen)
-                   ? SCOPE_METRIC
-                   : SCOPE_NODE;
-    for (enum set_scope scope = 0; scope < SCOPE_NODE; scope++) {
-        const struct share share = {sets->of[scope], multiples[scope], CEILING_PERCENT};
-
-        if (has_set(&series->profile, scope) && is_used_up(room, facts, share, is_foreseen))
+        return is_used_up(room, facts, sets->of[SCOPE_METRIC], 1, 100) ? SCOPE_METRIC : SCOPE_NODE;
+    for (enum set_scope scope = 0; scope < SCOPE_NODE; scope++)
+        if (has_set(&series->profile, scope) &&
+            is_used_up(room, facts, sets->of[scope], multiples[scope], CEILING_PERCENT))
             return scope;
-    }
     return SCOPE_NODE;
 }
 
@@ -273,28 +250,23 @@ static enum tide_err admit_live(struct series_room *room, const struct room_fact
                                 struct tide_slice tenant,
                                 const struct tide_series_candidate *series, struct refusal **cause)
 {
-    const struct tide_memory_decision *memory = &facts->memory;
     const struct sets sets = sets_of(tenant, &series->profile);
-    struct admitted_series *admitted = admitted_at(room, facts->now_ms);
-    const enum set_scope nearly_full = find_full_set(room, facts, series, &sets, true);
-    const uint64_t bytes =
-        series->profile.bytes * tide_max_u64(room->census.replicas_per_leader, 1);
-    enum set_scope full = nearly_full;
+    const enum set_scope full = find_full_set(room, facts, series, &sets);
+    const bool is_derived = series->kind == TIDE_CANDIDATE_DERIVED;
 
-    /* Censuses vary. If a known flood waited each time, its sender would fall behind. */
-    if (full != SCOPE_NODE && find_refused_set(room, sets, facts->now_ms) == NULL)
-        full = find_full_set(room, facts, series, &sets, false);
     if (full != SCOPE_NODE) {
         *cause = note_refusal(room, facts, full, sets.of[full]);
         return TIDE_ERR_MEMORY_LIMIT;
     }
-    if ((series->kind == TIDE_CANDIDATE_DERIVED ? memory->write_room_bytes
-                                                : memory->series_room_bytes) == 0 ||
-        nearly_full != SCOPE_NODE)
+    if (awaits_census(room, facts) && !is_derived) {
+        /* Censuses vary. If a known flood waited each time, its sender would fall behind. */
+        *cause = find_refused_set(room, sets, facts->now_ms);
+        return *cause != NULL ? TIDE_ERR_MEMORY_LIMIT : TIDE_ERR_MEMORY_SHORT;
+    }
+    if ((is_derived ? facts->memory.write_room_bytes : facts->memory.series_room_bytes) == 0)
         return TIDE_ERR_MEMORY_SHORT;
-    admitted->second = facts->now_ms / 1000;
-    admitted->bytes += bytes;
-    tide__set_sizes_add(&admitted->sizes, tenant, &series->profile, bytes);
+    room->admitted_bytes +=
+        series->profile.bytes * tide_max_u64(room->census.replicas_per_leader, 1);
     return TIDE_OK;
 }
 

@@ -54,12 +54,9 @@ struct refusal {
 struct series_room {
     struct census census;
     struct set_sizes sizes;
-    /* What was admitted in this second and in the last, by their parity. A census may lack it. */
-    struct admitted_series {
-        int64_t second;
-        uint64_t bytes;
-        struct set_sizes sizes;
-    } admitted[2];
+    /* What was admitted in this second and in the one before. A census may lack it. */
+    int64_t admitted_second;
+    uint64_t admitted_bytes, admitted_before_bytes;
     /* These are from the last census that has found the live memory below the reserve. */
     struct set_sizes sizes_before;
     uint64_t live_bytes_before;
