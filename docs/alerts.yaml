@@ -129,11 +129,6 @@ groups:
         for: 30m
         labels: {severity: critical}
         annotations: {summary: "Flushes are failing, so recent data does not reach the object store", runbook: "docs/reference/alerts.md#tidemarkflushesfailing"}
-      - alert: TidemarkTieringFailing
-        expr: increase(tide_ingester_tiering_failures_total[15m]) > 0
-        for: 1h
-        labels: {severity: warning}
-        annotations: {summary: "Old blocks cannot be moved to the cold store, so disk usage grows", runbook: "docs/reference/alerts.md#tidemarktieringfailing"}
       - alert: TidemarkManifestsFailing
         expr: increase(tide_ingester_manifest_failures_total[15m]) > 0 unless on () tide_object_store_failing_seconds
         for: 30m

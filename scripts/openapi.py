@@ -432,7 +432,6 @@ OPERATIONS = {
                 record(
                     timeMs=INTEGER,
                     blockStore=OBJECT,
-                    coldStore=OBJECT,
                     backupStore=OBJECT,
                     retentions=OBJECTS,
                     processes=OBJECTS,

@@ -1,7 +1,7 @@
 """Two hours of a cluster with all that keeps a history, then the loss of all disks and a recovery from the bucket.
 
 Three nodes get the load of `soak`, with its churn, rules and counts, under a memory limit and with true clocks. Their
-blocks are in a real S3 server, move to a cold store there, and are backed up on a schedule. Shards are split during the
+blocks are in a real S3 server, with tiering, and are backed up on a schedule. Shards are split during the
 first third of the --periods, which is the warm-up. Nothing expires, and the only flushes are those of the program.
 
 At the end the heads are flushed, all processes are killed, and their disks are removed. A new cluster attaches to the
@@ -24,7 +24,7 @@ PLOT = (
     ["heap, MiB", "heap without the heads, MiB", "resident memory, MiB", "file descriptors", "disk, MiB"],
     float,
 )
-BUCKET = {"blocks.store": "s3://bucket/history", "tiering.store": "s3://bucket/cold"}
+BUCKET = {"tiering.store": "s3://bucket/history"}
 # The caches are small, so that they fill during the warm-up.
 SIZES = {key: value for key, value in soak.SETTINGS.items() if not key.endswith("retention")}
 SIZES.update({"storage.memory_limit": "384MiB", "blocks.disk_cache_size": "16MiB"})
@@ -81,7 +81,7 @@ def serve(bench, store, load, periods, rounds):
             load.check(bench, store, f"round {len(load.times)}", load.times[-1] + 1)
             readings.append(read_resources(store))
             time.sleep(max(0, begun + len(load.times) * bench.duration(soak.ROUND_S) - time.monotonic()))
-        # Once in a period, a query also reads old blocks, which are cold later on.
+        # Once in a period, a query also reads old blocks, which leave the cache later on.
         load.check(bench, store, f"the past in period {period + 1}", load.rng.choice(load.times) + 1)
         if period in shards_to_split:
             split(store, shards_to_split[period])
@@ -92,13 +92,12 @@ def serve(bench, store, load, periods, rounds):
 
 def record_totals(bench, store):
     """Makes sure that the backups and the moves did take place."""
-    backups, moved = 'tide_backup_scheduled_total{outcome="%s"}', "tide_ingester_tiering_moved_bytes_total"
-    wait_until(lambda: all(store.metrics()[name] for name in (backups % "ok", moved)), "no backup, or no cold block")
+    backups = 'tide_backup_scheduled_total{outcome="%s"}'
+    wait_until(lambda: store.metrics()[backups % "ok"], "no backup")
     metrics = store.metrics()
     bench.record("in all", "shards", len(store.cluster.wait_settled()["shards"]))
     bench.record("in all", "backups", metrics[backups % "ok"])
     bench.record("in all", "failed backups", metrics[backups % "failed"])
-    bench.record("in all", "moved to the cold store, MiB", metrics[moved] / MIB)
 
 
 def run(bench, pods=Size(300, 2), periods=Size(40, 3), rounds_per_period=Size(36, 1)):

@@ -104,8 +104,7 @@ static void listed_block(void *context, const struct tide_block_entry *entry)
                                      sizeof(*s->blocks));
     if (listing->err != TIDE_OK)
         return;
-    if (!tide_block_name_is_cold(entry->name)) /* The sum bounds the space for new blocks. */
-        s->bytes += entry->bytes;
+    s->bytes += entry->bytes;
     if (!copied(s->arena, &block.entry.tenant) || !copied(s->arena, &block.entry.name))
         listing->err = TIDE_ERR_NO_MEMORY;
     else

@@ -13,10 +13,11 @@ static enum tide_err exists(void *context, struct tide_slice name, bool *out)
     return TIDE_OK;
 }
 
-static void adopt(const History__Manifest *manifest, enum tier tier)
+static void adopt(const History__Manifest *manifest, bool checks_all)
 {
     struct history own = {.kv = {0}}, foreign = {.kv = {0}};
-    struct merge merge = {.own = &own, .foreign = &foreign, .tier = tier, .exists = exists};
+    struct merge merge = {
+        .own = &own, .foreign = &foreign, .checks_all = checks_all, .exists = exists};
 
     if (tide__history_apply(&foreign, manifest) == TIDE_OK && tide__merge(&merge) == TIDE_OK)
         TIDE_ASSERT(merge.merged.live.count + merge.lost.count >= foreign.live.count);
@@ -40,8 +41,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         tide_manifest_decode(tide_buf_view(&object), arena, &manifest, NULL) == TIDE_OK &&
         manifest->shard < TIDE_SHARDS_MAX) {
         (void)!tide_manifest_description(manifest, arena, &description);
-        adopt(manifest, TIER_HOT);
-        adopt(manifest, TIER_COLD);
+        adopt(manifest, false);
+        adopt(manifest, true);
     }
     tide_buf_deinit(&object);
     tide_arena_free(arena);

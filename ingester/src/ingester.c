@@ -218,8 +218,7 @@ static void destroy(struct tide_ingester *ingester)
     pthread_cond_destroy(&ingester->drained);
     pthread_mutex_destroy(&ingester->lock);
     pthread_mutex_destroy(&ingester->settings_lock);
-    for (enum tier tier = 0; tier < TIERS; tier++)
-        pthread_mutex_destroy(&ingester->ownership_locks[tier]);
+    pthread_mutex_destroy(&ingester->ownership_lock);
 
     tide__desired_settings_unref(ingester->desired);
     tide_mem_free(ingester->maintenance);
@@ -360,8 +359,7 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     pthread_mutex_init(&ingester->drained_lock, NULL);
     pthread_cond_init(&ingester->drained, NULL);
     pthread_mutex_init(&ingester->settings_lock, NULL);
-    for (enum tier tier = 0; tier < TIERS; tier++)
-        pthread_mutex_init(&ingester->ownership_locks[tier], NULL);
+    pthread_mutex_init(&ingester->ownership_lock, NULL);
 
     ingester->options = *options;
     ingester->data_dir = tide_mem_alloc(strlen(options->data_dir) + 1);

@@ -316,17 +316,6 @@ static void test_deletion__a_replica_whose_backlog_has_overflowed_keeps_the_tomb
 
 /* ---- Rollbacks ---- */
 
-static void test_rollback__only_a_cold_store_with_a_plausible_clock_is_read_in_part(void **state)
-{
-    const int64_t day_ms = 86400000, now_ms = 20000 * day_ms;
-
-    (void)state;
-    assert_int_equal(tide__rollback_since_ms(TIER_COLD, now_ms, now_ms), now_ms - day_ms);
-    assert_int_equal(tide__rollback_since_ms(TIER_COLD, now_ms + 2 * day_ms, now_ms), 0);
-    assert_int_equal(tide__rollback_since_ms(TIER_COLD, INT64_MIN, now_ms), 0);
-    assert_int_equal(tide__rollback_since_ms(TIER_HOT, now_ms, now_ms), 0);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -343,7 +332,6 @@ int main(void)
         WITH_STORE(test_recovery_point__stays_before_the_lost_end_of_a_period),
         WITH_STORE(test_recovery_point__a_new_leader_has_lost_the_backlog_of_the_old_one),
         cmocka_unit_test(test_deletion__a_replica_whose_backlog_has_overflowed_keeps_the_tombstone),
-        cmocka_unit_test(test_rollback__only_a_cold_store_with_a_plausible_clock_is_read_in_part),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

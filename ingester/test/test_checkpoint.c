@@ -249,7 +249,7 @@ static void bench_shard_deinit(struct bench_shard *b)
 }
 
 /* Without a checkpoint, a restart applies the adoption of the first manifest once more. That tells
- * the other tier that it is recovering only if the shard is attaching then. */
+ * the cold manifest that it is recovering only if the shard is attaching then. */
 static void test_checkpoint__without_one_an_attached_shard_begins_by_attaching(void **state)
 {
     struct bench_shard b;

@@ -60,7 +60,7 @@ static double full_in_days(const struct catalog *blocks, struct tide_signal_rete
     struct blocks_growth growth = {0};
     int64_t in_ms;
 
-    tide__blocks_growth_add(blocks, &settings, &range, SHARDS, &tenant_sizes, 0, &growth);
+    tide__blocks_growth_add(blocks, &settings, &range, SHARDS, &tenant_sizes, &growth);
     in_ms = tide__disk_full_in_ms(others, &growth, room_bytes);
     return in_ms == INT64_MAX ? INFINITY : (double)in_ms / (double)DAY_MS;
 }

@@ -512,17 +512,17 @@ static void test_flush__replaced_blocks_go_when_no_query_reads_them(void **state
     assert_int_equal(replace(a, seen, tide_slice_str(old), &with[0], 1), TIDE_OK);
     names.count = 0;
     assert_int_equal(source->select(source->context, &select, NULL, &after, NULL), TIDE_OK);
-    assert_int_equal(tide__history_sync(a->store.ingester, TIER_HOT, 0, NULL), TIDE_OK);
+    assert_int_equal(tide__history_sync(a->store.ingester, 0, NULL), TIDE_OK);
     assert_true(has_object(a, old));
     before->ops->free(before);
-    assert_int_equal(tide__history_sync(a->store.ingester, TIER_HOT, 0, NULL), TIDE_OK);
+    assert_int_equal(tide__history_sync(a->store.ingester, 0, NULL), TIDE_OK);
     assert_false(has_object(a, old));
     after->ops->free(after);
     /* No query reads the next one, so the next visit of the shard removes it. */
     names.count = 0;
     assert_int_equal(catalog->list(catalog->context, 0, &sink, &seen, NULL), TIDE_OK);
     assert_int_equal(replace(a, seen, with[0].name, &with[1], 1), TIDE_OK);
-    assert_int_equal(tide__history_sync(a->store.ingester, TIER_HOT, 0, NULL), TIDE_OK);
+    assert_int_equal(tide__history_sync(a->store.ingester, 0, NULL), TIDE_OK);
     assert_false(has_object(a, "t/0/merged-1.block"));
     assert_true(has_object(a, "t/0/merged-2.block"));
 }

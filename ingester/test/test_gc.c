@@ -192,7 +192,7 @@ static struct tide_block_name new_marked_block(void)
 static void collect(void)
 {
     for (int i = 0; i < 2; i++) /* The first visit makes marks final, and the second deletes. */
-        assert_int_equal(tide__history_sync(store.ingester, TIER_HOT, 0, NULL), TIDE_OK);
+        assert_int_equal(tide__history_sync(store.ingester, 0, NULL), TIDE_OK);
 }
 
 static void purge(void)
@@ -265,7 +265,7 @@ static void test_gc__the_oldest_marks_yield_to_a_full_disk(void **state)
     const struct tide_block_name older = new_marked_block();
     struct tide_block_name live, newer;
     uint64_t free_bytes = 0;
-    struct gc_run run = {.tier = TIER_HOT, .may_delete = true};
+    struct gc_run run = {.may_delete = true};
 
     (void)state;
     store_pass(&store, 2 * HOUR_MS);
@@ -312,7 +312,7 @@ static void add_marks(void *context, uint64_t applied)
 /* Returns how many of so many new marks stay restorable. */
 static uint64_t marks_kept_of(size_t count)
 {
-    struct gc_run run = {.ingester = store.ingester, .tier = TIER_HOT, .may_delete = true};
+    struct gc_run run = {.ingester = store.ingester, .may_delete = true};
 
     assert_int_equal(tide_raft_group_call(store.ingester->shards[0]->group, add_marks, &count),
                      TIDE_OK);
@@ -385,7 +385,7 @@ static enum tide_err publish(const struct pending *pending)
 static uint64_t sweep(bool is_writer)
 {
     static const _Atomic bool stop = false;
-    struct sweep run = {.ingester = store.ingester, .tier = TIER_HOT};
+    struct sweep run = {.ingester = store.ingester};
 
     assert_int_equal(tide__sweep_begin(&run, &stop, NULL), TIDE_OK);
     tide__sweep_shard(&run, 0, is_writer);
@@ -484,7 +484,8 @@ static void learn_of_manifest(bool adopts)
     History__Edit edit = HISTORY__EDIT__INIT;
     struct last_manifest_message room;
 
-    tide__last_manifest_to_message(TIER_COLD, &last, &room);
+    tide__last_manifest_to_message(&last, &room);
+    room.message.tier = TIDE__COLD_TIER; /* So the shard stays the writer of its store. */
     edit.adopted = &room.message;
     pthread_rwlock_rdlock(&state->lock);
     edit.seen = state->blocks.last;

@@ -338,7 +338,7 @@ static void test_undelete__leaves_no_downsampled_block_that_hides_its_raw_block(
 static void test_merge__a_cold_source_replaces_its_lost_hot_successor(void **state)
 {
     struct history own = {.live.last = 0}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .tier = TIER_COLD, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .checks_all = true, .exists = exists};
 
     (void)state;
     put(&foreign.live, "gone", 19, live);
@@ -350,33 +350,10 @@ static void test_merge__a_cold_source_replaces_its_lost_hot_successor(void **sta
     merge_deinit(&merge, &own, &foreign);
 }
 
-/* The successor has moved to the cold store while a manifest was on its way. */
-static void test_gc__a_cold_source_stays_until_a_manifest_has_the_move(void **state)
-{
-    struct history published = {.live.last = 20};
-    struct catalog marked = {.count = 0};
-
-    (void)state;
-    put(&marked, "cold-0000000000000000-source", 4, compacted);
-    put(&published.marked, "cold-0000000000000000-source", 4, compacted);
-    put(&published.live, "successor", 19, live);
-    tide__gc_note_published(&published, TIER_COLD, false, &marked);
-    assert_true(marked.list[0]->is_published[TIER_COLD]);
-    tide__gc_note_published(&published, TIER_COLD, true, &marked);
-    assert_false(marked.list[0]->is_published[TIER_COLD]);
-
-    tide__catalog_clear(&published.live);
-    put(&published.live, "cold-0000000000000000-successor", 19, live);
-    tide__gc_note_published(&published, TIER_COLD, true, &marked);
-    assert_true(marked.list[0]->is_published[TIER_COLD]);
-    tide__catalog_deinit(&marked);
-    tide__history_deinit(&published);
-}
-
 static void test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_survives(void **state)
 {
     struct history own = {.live.last = 0}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .tier = TIER_COLD, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .checks_all = true, .exists = exists};
 
     (void)state;
     put(&foreign.live, "cold-0000000000000000-raw", 19, live);
@@ -394,7 +371,7 @@ static void test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_sur
 static void test_merge__a_downsampled_block_comes_back_only_with_its_raw_block(void **state)
 {
     struct history own = {.live.last = 0}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .tier = TIER_COLD, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .checks_all = true, .exists = exists};
 
     (void)state;
     put(&foreign.live, "gone", 19, live);
@@ -412,7 +389,7 @@ static void test_merge__a_downsampled_block_comes_back_only_with_its_raw_block(v
 static void test_merge__a_downsampled_block_replaces_one_whose_raw_block_has_expired(void **state)
 {
     struct history own = {.live.last = 0}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .tier = TIER_COLD, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .checks_all = true, .exists = exists};
 
     (void)state;
     put(&foreign.live, "gone-downsampled", 19, live);
@@ -420,20 +397,6 @@ static void test_merge__a_downsampled_block_replaces_one_whose_raw_block_has_exp
     foreign.live.list[0]->entry.level = foreign.marked.list[0]->entry.level = 5u << 16;
     assert_int_equal(tide__merge(&merge), TIDE_OK);
     assert_non_null(find(&merge.merged.live, "cold-0000000000000000-downsampled"));
-    merge_deinit(&merge, &own, &foreign);
-}
-
-static void test_merge__a_block_that_both_copies_have_moved_is_listed_once(void **state)
-{
-    struct history own = {.live.last = 6}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
-
-    (void)state;
-    put(&own.live, "cold-0000000000000001-block", 5, live);
-    put(&foreign.live, "cold-0000000000000002-block", 5, live);
-    assert_int_equal(tide__merge(&merge), TIDE_OK);
-    assert_int_equal(merge.merged.live.count, 1);
-    assert_non_null(find(&merge.merged.marked, "cold-0000000000000001-block"));
     merge_deinit(&merge, &own, &foreign);
 }
 
@@ -503,11 +466,9 @@ int main(void)
         cmocka_unit_test(test_tombstones__one_that_no_block_needs_is_remembered),
         cmocka_unit_test(test_undelete__leaves_no_downsampled_block_that_hides_its_raw_block),
         cmocka_unit_test(test_merge__a_cold_source_replaces_its_lost_hot_successor),
-        cmocka_unit_test(test_gc__a_cold_source_stays_until_a_manifest_has_the_move),
         cmocka_unit_test(test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_survives),
         cmocka_unit_test(test_merge__a_downsampled_block_comes_back_only_with_its_raw_block),
         cmocka_unit_test(test_merge__a_downsampled_block_replaces_one_whose_raw_block_has_expired),
-        cmocka_unit_test(test_merge__a_block_that_both_copies_have_moved_is_listed_once),
         cmocka_unit_test(test_merge__a_downsampled_block_stays_only_with_its_raw_block),
         cmocka_unit_test(test_merge__what_a_shorter_retention_has_marked_comes_back),
         cmocka_unit_test(test_merge__a_reader_waits_for_blocks_that_have_not_arrived),

@@ -10,7 +10,7 @@
 
 #define STATUSES (BLOCK_ABANDONED + 1u)
 #define PLACES (PLACE_RETIRED + 1u)
-#define FLAGS 9u
+#define FLAGS 8u
 #define COMBINATIONS (STATUSES * PLACES << FLAGS)
 
 static struct block_facts combination(unsigned number)
@@ -24,8 +24,7 @@ static struct block_facts combination(unsigned number)
                                 .is_writer = number & 16u,
                                 .is_in_manifests = number & 32u,
                                 .may_be_read = number & 64u,
-                                .is_only_cold_copy = number & 128u,
-                                .is_used_by_other_shard = number & 256u};
+                                .is_used_by_other_shard = number & 128u};
 }
 
 static bool may_be_needed(const struct block_facts *facts)
@@ -76,8 +75,7 @@ static void test_lifecycle__a_store_in_use_loses_exactly_what_is_released(void *
         if (facts.status == BLOCK_ABANDONED)
             is_released = facts.is_writer;
         if (facts.status == BLOCK_FINAL)
-            is_released = facts.is_writer && facts.is_in_manifests && !facts.may_be_read &&
-                          !facts.is_only_cold_copy;
+            is_released = facts.is_writer && facts.is_in_manifests && !facts.may_be_read;
         assert_int_equal(tide__block_decide(&facts), is_released ? BLOCK_DELETE : BLOCK_KEEP);
     }
 }

@@ -34,7 +34,7 @@
 struct volume {
     uint64_t id; /* 0: there is none. */
     uint32_t take_over;
-    struct last_manifest known[TIERS];
+    struct last_manifest known;
     struct history *history;
     unsigned head;
     unsigned deleted; /* What it was asked to delete since its last confirmed manifest. */
@@ -224,8 +224,7 @@ static struct writer_decision decide(struct world *world, const struct volume *v
 {
     const struct writer_candidate candidate = {volume->id, volume->take_over, world->record};
     const struct tide_manifest_list manifests = listing_of(world);
-    const struct writer_facts facts =
-        tide__writer_facts(&candidate, TIER_HOT, volume->known, &manifests);
+    const struct writer_facts facts = tide__writer_facts(&candidate, &volume->known, &manifests);
 
     return tide__writer_decide(&facts);
 }
@@ -261,7 +260,7 @@ static void adopt(struct world *world, struct volume *volume)
     merge.merged = (struct history){.kv = {0}};
     tide__merge_deinit(&merge);
     (void)tide__catalog_next_index(&volume->history->live);
-    volume->known[TIER_HOT] = (struct last_manifest){
+    volume->known = (struct last_manifest){
         .id = newest, .origin = MANIFEST_RECOVERING, .epoch = tide_manifest_epoch(newest)};
     volume->deleted = 0;
     check((unlisted & ~samples_of(volume->history, world->objects)) == 0,
@@ -318,18 +317,18 @@ static void visit(struct world *world, int copy, enum outcome outcome)
     if (outcome == CRASH_BEFORE_LOG || !becomes_writer(world, volume, &epoch))
         return;
     manifests = listing_of(world);
-    id.number = volume->known[TIER_HOT].id.number + 1;
+    id.number = volume->known.id.number + 1;
     if (id.number < tide_manifest_first_number(epoch))
         id.number = tide_manifest_first_number(epoch);
     id.chain = (uint64_t)(copy * EVENTS_MAX + story_length);
-    volume->known[TIER_HOT] = tide__last_manifest_next(&manifests, &volume->known[TIER_HOT], id);
+    volume->known = tide__last_manifest_next(&manifests, &volume->known, id);
     if (outcome == CRASH_AFTER_LOG) {
-        world->late_logged = volume->known[TIER_HOT];
+        world->late_logged = volume->known;
         world->late = volume->history;
         world->late_deleted = volume->deleted;
         return;
     }
-    store_manifest(world, &volume->known[TIER_HOT], volume->history, volume->deleted);
+    store_manifest(world, &volume->known, volume->history, volume->deleted);
     check_store(world);
     if (decide(world, volume).action != WRITER_WRITE)
         return;

@@ -54,7 +54,7 @@ static struct last_manifest last_manifest_of(struct cluster *c, uint32_t node)
         return last;
     state = tide__shard_state(shard);
     pthread_rwlock_rdlock(&state->lock);
-    last = state->manifests[TIER_HOT];
+    last = state->manifest;
     pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     tide__shard_release(shard);
@@ -117,8 +117,7 @@ static bool has_synced(struct cluster *c, void *context)
     struct expected_sync *expected = context;
 
     return takes_lead(c, &expected->node) &&
-           tide__history_sync(ingester_of(c, expected->node), TIER_HOT, SHARD, NULL) ==
-               expected->err;
+           tide__history_sync(ingester_of(c, expected->node), SHARD, NULL) == expected->err;
 }
 
 static void await_sync(struct cluster *c, uint32_t node, enum tide_err err)

@@ -69,7 +69,6 @@ class Serving(Case):
         tide = self.start("shards: 3\n" + "tiering: {store: '%s', interval: 50ms}\n" % self.folder())
         history.fill(tide)
         tide.await_idle()
-        self.assertTrue(tide.block_stats("a").get("coldBlocks"))
         run("backup", tide, self.place)
         write(tide, LATER_MS)
         run("backup", tide, self.place, "--tenant", "b")  # It is newer, but has nothing.
@@ -134,8 +133,8 @@ class Serving(Case):
         reader.start().wait_for_log("holds backups")
         write(reader, LATER_MS)
         self.assertNotEqual(reader.request("POST", "/api/v1/admin/backup").status, 200)
-        as_cold_store = self.start("tiering: {store: '%s', interval: 50ms}\n" % self.place)
-        self.assertNotIn("attaching", as_cold_store.whole_log())
+        with_tiering = self.start("tiering: {store: '%s', interval: 50ms}\n" % self.place)
+        self.assertNotIn("attaching", with_tiering.whole_log())
         self.assertEqual(files(self.place), before)
 
     def test_a_backup_becomes_the_live_store(self):
@@ -317,7 +316,7 @@ class Succession(Case):
         tide = self.start(config)
         write(tide, OLD_MS)
         tiers.flush(tide)
-        tiers.await_cold(tide)
+        tiers.await_stored(tide)
         tide.stop()
         shutil.copytree(cold, copy := self.folder(), dirs_exist_ok=True)
         write(tide.start().wait_for("/-/ready"), LATER_MS)

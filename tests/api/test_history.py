@@ -179,19 +179,13 @@ class History(unittest.TestCase):
         self.assert_fenced(self.start_unready(data_dir=copy), 2)
         self.assertEqual(old.metrics()["tide_ingester_fenced_shards"], 0)
 
-    def test_the_cold_store_alone_gives_the_cold_blocks(self):
-        """The WAL archive would also give the others: see test_wal_archive.py."""
+    def test_with_tiering_the_recent_blocks_outlive_the_disk(self):
         text = "self_scrape: {interval: 0s}\nshards: 1\nblocks: {archive_interval: 0s}\n" + tiers.config(self.store)
         first = self.start(text)
         history.fill(first)
-        tiers.await_cold(first, hot=3)
-        self.assertEqual(len(names(first.data_dir + "/blocks")), 3)
-        admin(first, "tsdb/delete_series?match[]=m{n='2'}")
-        first.await_idle()
+        tiers.await_stored(first)
         first.kill()
-        second = self.start(text, args=take_over())
-        history.check(second, ((COUNT - 2, COUNT, COUNT), (0, 0, 0)))
-        self.assertIn("signal=metrics", second.whole_log().partition("lost with the disks")[2])
+        history.check(self.start(text, args=take_over()))
 
     def test_a_flipped_bit_costs_nothing_and_worse_damage_is_an_error(self):
         def flip(path, *places):
@@ -296,7 +290,7 @@ class History(unittest.TestCase):
         write(tide, OLD_MS + 5000)  # The deletion came before these.
         admin(tide, "compact?wait=true")
         self.reload(tide, tiered)
-        tiers.await_cold(tide)
+        tiers.await_stored(tide)
         tiers.purge(tide)
         self.assertEqual(names(tide.data_dir + "/blocks"), set())
         tide.stop()

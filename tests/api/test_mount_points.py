@@ -5,7 +5,7 @@ import unittest
 import history
 import tiers
 from tidemark import Tidemark
-from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, await_cold, counts, flush, unmounted, write
+from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, await_stored, counts, flush, unmounted, write
 
 QUIET = "shards: 1\nself_scrape: {interval: 0s}\n"
 
@@ -31,24 +31,11 @@ class Unmounted(unittest.TestCase):
         self.assertEqual(history.command(node, *restore)[0], 0)
         self.assertEqual(counts(node), ALL)
 
-    def test_a_cold_store_without_blocks_is_not_claimed_again(self):
-        node = self.start(tiers.config(self.store))
-        write(node, NOW_MS)
-        node.await_idle()
-        node.stop()
-        with unmounted(self.store):
-            node.start().wait_for("/-/ready")
-            write(node, OLD_MS)
-            flush(node)
-            node.wait_for_log("is it mounted?")
-            node.stop()
-        self.assertEqual(counts(node.start().wait_for("/-/ready")), ALL)
-
     def test_an_undelete_fails_and_can_be_repeated(self):
         node = self.start(tiers.config(self.store))
         write(node, OLD_MS)
         flush(node)
-        await_cold(node)
+        await_stored(node)
         admin(node, "tsdb/delete_series?match[]=m{n=~'1.*'}")
         admin(node, "compact?wait=true")
         node.await_idle()

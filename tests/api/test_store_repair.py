@@ -219,14 +219,13 @@ class StoreRepair(unittest.TestCase):
             flush(tide)
             tide.await_idle()
             tide.stop()
-            (data / "far/cold").mkdir(parents=True)
             (data / "link").symlink_to(self.enterContext(tempfile.TemporaryDirectory()))
-            more = ["--set", "tiering.store=%s/far/cold" % data, "--set", "backup.store=%s/link/backups" % data]
+            more = ["--set", "backup.store=%s/link/backups" % data]
             line = [PROGRAM, "store", "repair", "--apply", "--set-aside", "--data-dir", data.name + "/"]
             done = subprocess.run(line + tide.args + more, cwd=data.parent, capture_output=True, text=True, timeout=300)
             self.assertEqual(done.returncode, 0, done.stderr)
             left = {path.name for path in data.iterdir() if not path.name.startswith("set-aside-")}
-            self.assertEqual(left, {"LOCK", "objects", "far", "link"})
+            self.assertEqual(left, {"LOCK", "objects", "link"})
             self.assertIn("nothing to repair", done.stdout)
             tide.args += take_over(int(re.search(r"blocks.take_over=(\d+)", done.stdout)[1]))
             self.assertEqual(counts(tide.start().wait_for("/-/ready")), ALL)

@@ -101,7 +101,7 @@ class Attach(unittest.TestCase):
     def test_six_ingesters_lose_every_disk(self):
         server = self.enterContext(contextlib.closing(object_store.Server("127.0.0.1", "bucket")))
         env = dict(object_store.KEYS, AWS_ENDPOINT_URL="http://127.0.0.1:%d" % server.port)
-        stores = "blocks: {store: s3://bucket/history}\ntiering: {store: s3://bucket/cold, interval: 1s}\n"
+        stores = "blocks: {store: s3://bucket/history}\ntiering: {store: s3://bucket/tiering, interval: 1s}\n"
         old = cluster_of(6, ONLY_LOAD_OF_TEST + tiers.SETTINGS + stores + PAIRS, shards=2)
         for node in old.nodes.values():
             node.env.update(env)
@@ -116,7 +116,6 @@ class Attach(unittest.TestCase):
             history.fill(node)
             scrape_by_pair(node, tiers.NOW_MS)
             node.await_idle()
-            self.assertTrue(node.block_stats("a").get("coldBlocks"))
             history.check(node)
             for node in nodes(old):
                 node.kill()

@@ -8,8 +8,7 @@ import copies
 import history
 import tiers
 from cluster import ONLY_LOAD_OF_TEST, Cluster
-from moving import Refusing
-from tidemark import Tidemark
+from tidemark import Tidemark, block_paths
 
 
 def error_after(node, timeout):
@@ -19,16 +18,16 @@ def error_after(node, timeout):
 
 
 class OneProcess(unittest.TestCase):
-    def test_blocks_are_cold_and_in_the_manifest(self):
-        cold = self.enterContext(tempfile.TemporaryDirectory())
-        with Tidemark(config=tiers.config(cold)) as tide:
+    def test_blocks_are_in_the_manifest(self):
+        store = self.enterContext(tempfile.TemporaryDirectory())
+        with Tidemark(config=tiers.config(store)) as tide:
             tiers.write(tide, tiers.OLD_MS)
             tiers.flush(tide)
             tide.await_idle()
             tide.kill()
-        listed = b"".join(path.read_bytes() for path in history.manifests(cold))
-        self.assertGreaterEqual(len(tiers.names(cold)), 3)
-        for name in tiers.names(cold):
+        listed = b"".join(path.read_bytes() for path in history.manifests(store))
+        self.assertGreaterEqual(len(tiers.names(store)), 3)
+        for name in tiers.names(store):
             self.assertIn(os.path.basename(name).encode(), listed)
 
     def test_a_compaction_that_nobody_waits_for(self):
@@ -39,13 +38,16 @@ class OneProcess(unittest.TestCase):
             self.assertEqual(tide.block_stats("a")["samples"], tiers.COUNT)
 
     def test_the_timeout_names_the_work_that_fails(self):
-        cold = self.enterContext(tempfile.TemporaryDirectory())
-        with Tidemark(config=tiers.config(cold)) as tide:
-            tide.await_idle()
-            with Refusing(cold):
-                tiers.write(tide, tiers.OLD_MS)
-                tiers.flush(tide)
-                self.assertIn("moves between stores", error_after(tide, "1s"))
+        store = self.enterContext(tempfile.TemporaryDirectory())
+        with Tidemark(config=tiers.SETTINGS) as tide:
+            tiers.write(tide, tiers.OLD_MS)
+            tiers.flush(tide)
+            with open(block_paths(tide.data_dir + "/blocks")[0], "r+b") as block:
+                block.write(b"damage")
+            with open(tide.config_path, "w") as file:
+                file.write(tiers.config(store))
+            self.assertEqual(tide.request("POST", "/-/reload").status, 200)
+            self.assertIn("moves between stores", error_after(tide, "1s"))
             self.assertEqual(tide.request("POST", "/api/v1/admin/await_idle?timeout=soon").status, 400)
 
 

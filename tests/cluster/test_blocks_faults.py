@@ -1,5 +1,5 @@
 """Processes of a cluster crash and hang, replicas are moved, and the shared store rejects writes for a while, as
-samples move from heads to blocks and on to a cold store. Queries must always return every acknowledged sample once. At
+samples move from heads to blocks. Queries must always return every acknowledged sample once. At
 the end all replicas must be equal, bit for bit.
 
 BLOCKS_SECONDS and TEST_SEED set the duration and the seed."""
@@ -11,7 +11,7 @@ import unittest
 from cluster import Cluster
 from faults import wait_ready
 from long_mode import amount
-from moving import AT, TIERING, TIMES, Refusing, collect_garbage, compacting, deleting, tidy, tiered
+from moving import AT, TIMES, Refusing, collect_garbage, compacting, deleting, tidy
 from seed import SEED
 from steps import Load, Watcher
 from waiting import TIMEOUT_S
@@ -27,14 +27,13 @@ class Faults(unittest.TestCase):
     def setUp(self):
         self.rng = random.Random(SEED)
         self.store = tempfile.TemporaryDirectory(prefix="tidemark-store-")
-        self.cold = self.enterContext(tempfile.TemporaryDirectory(prefix="tidemark-cold-"))
         self.cluster = Cluster(
             ingesters=4,
             distributors=1,
             queriers=1,
             shards=SHARDS,
             checkpoint_threshold="256KiB",
-            more="blocks: {store: %s}\n" % self.store.name + TIERING % self.cold,
+            more="blocks: {store: %s}\n" % self.store.name,
         )
         self.compactor = self.cluster.add("c1", "compactor")
 
@@ -76,7 +75,6 @@ class Faults(unittest.TestCase):
             "the compactor is suspended": lambda: self.suspend(self.compactor),
             "the querier is killed": lambda: self.kill(self.cluster.queriers[0]),
             "the store refuses": lambda: self.refuse(self.store.name),
-            "the cold store refuses": lambda: self.refuse(self.cold),
             "replicas move": self.move,
         }
 
@@ -94,7 +92,6 @@ class Faults(unittest.TestCase):
                 compacting(querier),
                 compacting(querier),
                 deleting(distributor, querier),
-                tiered(distributor, querier),
             ]
             with load:
                 load.wait_for_progress()
@@ -122,7 +119,6 @@ class Faults(unittest.TestCase):
                 )
             )
             print(load.figures())
-            print("%d rounds through the cold store" % helpers[-1].done)
             self.assertGreater(helpers[-1].done, 0)
             cluster.wait_settled()
             checked = load.check(querier)

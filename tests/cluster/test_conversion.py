@@ -152,7 +152,7 @@ class Conversion(unittest.TestCase):
         node.args += ["--set", "blocks.store=" + store]
         self.assert_refused(node, "other ingesters may not see the directory")
 
-    def test_it_is_refused_with_a_store_that_the_process_has_left_or_a_cold_directory(self):
+    def test_it_is_refused_with_a_store_that_the_process_has_left_or_a_directory(self):
         cluster = self.cluster(1)
         node = cluster.ingesters[0]
         fill(node.data_dir)
@@ -161,8 +161,8 @@ class Conversion(unittest.TestCase):
         ) as alone:
             alone.wait_for_log("migration is complete")
         self.assert_refused(node, "blocks.store is not the store that has its blocks")
-        node.args += ["--set", "tiering.store=" + cluster.dir + "/cold"]
-        self.assert_refused(node, "other ingesters may not see the directory in tiering.store")
+        node.args += ["--set", "tiering.store=" + cluster.dir + "/tiering"]
+        self.assert_refused(node, "other ingesters may not see the directory of the store")
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """A cluster keeps its blocks on the disks of its ingesters. Samples of any age move into blocks every few seconds,
 blocks are merged and samples are deleted, while disks are lost, damaged and full, replicas move, processes crash and
 hang, and the network fails. Queries must always return every acknowledged sample once. At the end the disks must be
-equal, and one alone must have every sample that is not in the cold store.
+equal, and one alone must have every sample.
 
 OWN_DISKS_SECONDS and TEST_SEED set the duration and the seed. Network faults and a full disk need root
 permissions."""
@@ -16,7 +16,7 @@ import faults
 from clocks import DAY
 from cluster import ONLY_LOAD_OF_TEST, Cluster, mounts_allowed, namespaces_allowed
 from long_mode import amount
-from moving import AT, TIERING, TIMES, collect_garbage, compacting, deleting, tiered, until_answered
+from moving import AT, TIMES, collect_garbage, compacting, deleting, until_answered
 from seed import SEED
 from steps import Load, Watcher
 from tiers import names
@@ -33,7 +33,6 @@ class Faults(unittest.TestCase):
     def setUp(self):
         self.rng = random.Random(SEED)
         self.network, self.disk = namespaces_allowed(), mounts_allowed()
-        self.cold = self.enterContext(tempfile.TemporaryDirectory(prefix="tidemark-cold-"))
         self.cluster = Cluster(
             ingesters=4,
             distributors=1,
@@ -43,7 +42,7 @@ class Faults(unittest.TestCase):
             network=self.network,
             disk_mib=DISK_MIB if self.disk else None,
             clocks=True,
-            more=ONLY_LOAD_OF_TEST + TIERING % self.cold,
+            more=ONLY_LOAD_OF_TEST,
         )
         self.addCleanup(self.cluster.close)
 
@@ -130,7 +129,7 @@ class Faults(unittest.TestCase):
         watcher = Watcher(lambda: [querier], load.writers, AT, seed=SEED)
         try:
             cluster.start()
-            helpers = [compacting(querier), deleting(distributor, querier), tiered(distributor, querier)]
+            helpers = [compacting(querier), deleting(distributor, querier)]
             with load:
                 load.wait_for_progress()
                 for thread in (watcher, *helpers):
@@ -155,7 +154,6 @@ class Faults(unittest.TestCase):
                 )
             )
             print(load.figures())
-            print("%d rounds through the cold store" % helpers[-1].done)
             self.assertGreater(helpers[-1].done, 0)
             self.check_each_disk(load)
             self.assertEqual(watcher.unanswered, {})
@@ -177,7 +175,7 @@ class Faults(unittest.TestCase):
             collect_garbage(querier, *map(copies.folder, self.cluster.ingesters))
             blocks = querier.get("/api/v1/admin/blocks").json()["data"]
             stored = set().union(*(names(copies.folder(node)) for node in self.cluster.ingesters))
-            return len(stored) <= blocks["blocks"] - blocks.get("coldBlocks", 0)
+            return len(stored) <= blocks["blocks"]
 
         wait_until(collected)
         copies.assert_complete(self.cluster)
@@ -187,7 +185,6 @@ class Faults(unittest.TestCase):
         must have every sample."""
         cluster, (querier,) = self.cluster, self.cluster.queriers
         cluster.wait_settled()
-        cluster.cli("set", "tiering.after=1y")  # The disks must not change while they are compared.
         querier.await_idle()
         checked = load.check(querier)
         replicas = cluster.compare_digests()

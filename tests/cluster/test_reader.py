@@ -184,17 +184,17 @@ class Reader(unittest.TestCase):
             reader.wait_for_log("the store has other shards")
             self.assertIn(b"cannot follow", reader.request("GET", "/-/ready").body)
 
-    def test_it_follows_a_cold_store(self):
-        cold = tiers.config(self.store + "/../cold")
-        with cluster_of(1, cold, shards=1) as writer:
+    def test_it_follows_a_store_with_tiering(self):
+        tiering = tiers.config(self.store + "/../tiering")
+        with cluster_of(1, tiering, shards=1) as writer:
             (node,) = writer.nodes.values()
             write(node, OLD_MS)
             flush(node)
-            tiers.await_cold(node)
-            with single(cold + "blocks: {read_only: true}\n") as reader:
+            tiers.await_stored(node)
+            with single(tiering + "blocks: {read_only: true}\n") as reader:
                 self.assertEqual(counts(reader.wait_for("/-/ready")), ALL)
                 split_twice(writer)
-                tiers.await_cold(node)
+                tiers.await_stored(node)
                 reader.await_idle()
                 self.assertEqual((splits_of(reader), counts(reader), counts(reader, LATER_MS)), (2, ALL, ALL))
 

@@ -31,8 +31,8 @@ def damage_old_logs(store):
 
 class RepairedStore(unittest.TestCase):
     def setUp(self):
-        self.hot, self.cold = (self.enterContext(tempfile.TemporaryDirectory()) for _ in range(2))
-        self.hot_config = "blocks: {store: '%s'}\n" % self.hot
+        self.store = self.enterContext(tempfile.TemporaryDirectory())
+        self.store_config = "blocks: {store: '%s'}\n" % self.store
 
     def cluster(self, config, count=3):
         more = ONLY_LOAD_OF_TEST + config
@@ -49,9 +49,7 @@ class RepairedStore(unittest.TestCase):
         eventually(lambda: flush(node))
         node.await_idle()
         lines = counts(node)[1]
-        # A cold block is not lost while blocks.store still has the block that it was copied from.
-        has_two_stores = names(self.hot) and names(self.cold)
-        self.assertIn(lines, range(1, COUNT + 1 if has_two_stores else COUNT))
+        self.assertIn(lines, range(1, COUNT))
         history.check(node, ((COUNT - 1, lines, COUNT), ALL))
         self.assertEqual(counts(node, UNFLUSHED_MS), ALL)
         tiers.purge(node)
@@ -59,7 +57,7 @@ class RepairedStore(unittest.TestCase):
         self.assertEqual(code, 0, said)
         self.assertEqual(counts(node), (COUNT - 1, lines, COUNT))
 
-    def take_back_cluster(self, cluster, store, store_of_old_logs):
+    def take_back_cluster(self, cluster):
         self.enterContext(cluster)
         node = cluster.queriers[0]
         history.fill(node)
@@ -69,25 +67,22 @@ class RepairedStore(unittest.TestCase):
         write(node, UNFLUSHED_MS)
         for each in cluster.nodes.values():
             each.kill()
-        lose_last_manifests(store)
-        damage_old_logs(store_of_old_logs)
+        lose_last_manifests(self.store)
+        damage_old_logs(self.store)
         epoch = self.repair(node)
         cluster.start_fenced().cli("set", "blocks.take_over=%d" % epoch)
         self.check(node)
         cluster.compare_digests()
 
     def test_a_cluster(self):
-        self.take_back_cluster(self.cluster(tiers.SETTINGS + self.hot_config), self.hot, self.hot)
+        self.take_back_cluster(self.cluster(tiers.SETTINGS + self.store_config))
 
-    def test_a_cluster_with_two_stores(self):
-        self.take_back_cluster(self.cluster(tiers.config(self.cold) + self.hot_config), self.hot, self.cold)
-
-    def test_a_cluster_with_its_own_disks_and_a_cold_store(self):
-        self.take_back_cluster(self.cluster(tiers.config(self.cold)), self.cold, self.cold)
+    def test_a_cluster_with_tiering(self):
+        self.take_back_cluster(self.cluster(tiers.config(self.store)))
 
     def test_a_cluster_whose_split_is_lost_with_the_manifests(self):
-        cluster = self.enterContext(self.cluster(tiers.SETTINGS + self.hot_config, count=1))
-        (node,), manifests = cluster.nodes.values(), pathlib.Path(self.hot, "store/manifests")
+        cluster = self.enterContext(self.cluster(tiers.SETTINGS + self.store_config, count=1))
+        (node,), manifests = cluster.nodes.values(), pathlib.Path(self.store, "store/manifests")
         write(node, OLD_MS)
         flush(node)
         write(node, NOW_MS)
@@ -98,8 +93,8 @@ class RepairedStore(unittest.TestCase):
         node.kill()
         for path in set(manifests.glob("*/*")) - before:
             path.unlink()
-        of_child = {name for name in names(self.hot) if name.startswith("a/2/")}
-        damage_old_logs(self.hot)
+        of_child = {name for name in names(self.store) if name.startswith("a/2/")}
+        damage_old_logs(self.store)
         epoch = self.repair(node)
         cluster.start_fenced().cli("set", "blocks.take_over=%d" % epoch)
         eventually(lambda: flush(node))
@@ -110,7 +105,7 @@ class RepairedStore(unittest.TestCase):
         self.assertEqual(node_store_command(node, "check")[0], 0, node_store_command(node, "check")[1])
 
     def test_a_parent_without_manifests_gets_its_half_of_the_blocks_that_its_child_lists(self):
-        with self.cluster(tiers.SETTINGS + self.hot_config, count=1) as old:
+        with self.cluster(tiers.SETTINGS + self.store_config, count=1) as old:
             (node,) = old.nodes.values()
             write(node, OLD_MS)
             flush(node)
@@ -119,8 +114,8 @@ class RepairedStore(unittest.TestCase):
             wait_until(lambda: old.cli("split", "0", "--wait", check=False)[0] == 0)
             node.await_idle()
             node.kill()
-        shutil.rmtree(pathlib.Path(self.hot, "store/manifests/0"))
-        new = self.cluster(tiers.SETTINGS + self.hot_config, count=1)
+        shutil.rmtree(pathlib.Path(self.store, "store/manifests/0"))
+        new = self.cluster(tiers.SETTINGS + self.store_config, count=1)
         (node,) = new.nodes.values()
         node.args += history.take_over(self.repair(node))
         with new:
@@ -128,8 +123,8 @@ class RepairedStore(unittest.TestCase):
             self.assertEqual(counts(node), ALL)
 
     def test_a_parent_without_its_newest_manifests_gets_its_half_of_the_newest_blocks(self):
-        folder = pathlib.Path(self.hot, "store/manifests/0")
-        with self.cluster(tiers.SETTINGS + self.hot_config, 1) as cluster:
+        folder = pathlib.Path(self.store, "store/manifests/0")
+        with self.cluster(tiers.SETTINGS + self.store_config, 1) as cluster:
             (node,) = cluster.nodes.values()
             node.await_idle()
             before = set(folder.iterdir())
@@ -143,38 +138,38 @@ class RepairedStore(unittest.TestCase):
             for path in set(folder.iterdir()) - before:
                 path.unlink()
             epoch = self.repair(node)
-        with Tidemark(config=tiers.SETTINGS + self.hot_config, args=history.take_over(epoch)) as node:
+        with Tidemark(config=tiers.SETTINGS + self.store_config, args=history.take_over(epoch)) as node:
             eventually(node.await_idle)
             self.assertEqual(counts(node), ALL)
 
-    def test_a_new_cluster_repairs_and_takes_over_the_cold_store(self):
-        with self.cluster(tiers.config(self.cold), count=1) as old:
+    def test_a_new_cluster_repairs_and_takes_over_a_store_with_tiering(self):
+        with self.cluster(tiers.config(self.store), count=1) as old:
             write(old.queriers[0], OLD_MS)
             flush(old.queriers[0])
-            tiers.await_cold(old.queriers[0])
-        lose_last_manifests(self.cold)
-        new = self.cluster(tiers.config(self.cold), count=1)
+            tiers.await_stored(old.queriers[0])
+        lose_last_manifests(self.store)
+        new = self.cluster(tiers.config(self.store), count=1)
         (node,) = new.nodes.values()
         node.args += history.take_over(self.repair(node))
         with new:
             self.assertEqual(counts(node), ALL)
 
-    def take_back_single(self, config, store):
-        with Tidemark(config="self_scrape: {interval: 0s}\n" + tiers.config(self.cold) + config) as tide:
+    def take_back_single(self, config):
+        with Tidemark(config="self_scrape: {interval: 0s}\n" + config) as tide:
             history.fill(tide)
             tide.await_idle()
             write(tide, UNFLUSHED_MS)
             tide.kill()
-            lose_last_manifests(store)
-            damage_old_logs(self.cold)
+            lose_last_manifests(self.store)
+            damage_old_logs(self.store)
             tide.args += history.take_over(self.repair(tide))
             self.check(tide.start().wait_for("/-/ready"))
 
-    def test_a_single_process_with_two_stores(self):
-        self.take_back_single(self.hot_config, self.hot)
+    def test_a_single_process(self):
+        self.take_back_single(tiers.SETTINGS + self.store_config)
 
-    def test_a_single_process_with_its_own_disk_and_a_cold_store(self):
-        self.take_back_single("", self.cold)
+    def test_a_single_process_with_tiering(self):
+        self.take_back_single(tiers.config(self.store))
 
 
 if __name__ == "__main__":

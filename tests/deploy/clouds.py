@@ -157,12 +157,12 @@ class Service(BucketContract):
                 command = [PROGRAM, "import", "--url", "http://127.0.0.1:%d" % tide.port, *words]
                 subprocess.run(command, env=env, stdout=subprocess.DEVNULL, check=True)
 
-    def test_as_hot_store_cold_store_and_backup(self):
+    def test_as_store_with_tiering_and_for_backups(self):
         env = dict(self.env(self.port), no_proxy="*", AWS_ACCESS_KEY_ID="a", AWS_SECRET_ACCESS_KEY="b")
-        with Tidemark(config=tiers.config(self.url + "/cold"), env=env) as tide:
+        with Tidemark(config=tiers.config(self.url + "/tiering"), env=env) as tide:
             tiers.write(tide, tiers.OLD_MS)
             tiers.flush(tide)
-            self.assertEqual(tiers.await_cold(tide), len(self.store.objects("cold/a/")))
+            self.assertEqual(tiers.await_stored(tide), len(self.store.objects("tiering/a/")))
             self.assertEqual(tiers.counts(tide), tiers.ALL)
             backups.run("backup", tide, self.url + "/backup", env=env)
         with Tidemark(config=tiers.SETTINGS + "blocks: {store: '%s/hot'}" % self.url, env=env) as tide:

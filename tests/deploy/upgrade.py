@@ -294,6 +294,42 @@ class Manifests(WithPrevious):
             history.check(restored)
 
 
+class Tiering(WithPrevious):
+    def test_the_cold_store_becomes_the_store_under_load(self):
+        store = self.enterContext(tempfile.TemporaryDirectory())
+        cluster = self.cluster = Cluster(queriers=1, shards=2, network=True, more=tiers.config(store))
+        for node in cluster.nodes.values():
+            self.switch(node, False)
+        writer, querier = cluster.distributors[0], cluster.queriers[0]
+        written = [tiers.OLD_MS, tiers.NOW_MS]
+
+        def check(node):
+            for ms in written:
+                eventually(lambda: self.assertEqual(tiers.counts(node, ms), tiers.ALL))
+
+        with cluster:
+            cluster.wait_settled()
+            for ms in written:
+                tiers.write(writer, ms)
+                tiers.flush(querier)
+            wait_until(lambda: querier.block_stats("a").get("coldBlocks"))
+            with Load(cluster, writers=1, series=SERIES, samples_per_second=2000, seed=SEED) as load:
+                for node in list(cluster.nodes.values()):
+                    self.restart([node], True)
+                    written.append(tiers.OLD_MS + 5000 * len(written))
+                    tiers.write(writer, written[-1])
+                    tiers.admin(querier, "compact?wait=true")
+                    load.wait_for_progress()
+                    check(querier)
+                wait_until(lambda: not any(tiers.names(node.data_dir + "/blocks") for node in cluster.ingesters))
+            print("%d samples are there, each once" % load.check(Retrying(querier)), flush=True)
+            querier.await_idle()
+            cluster.compare_digests()
+        with Tidemark(config=tiers.config(store), args=history.take_over()) as successor:
+            successor.wait_for("/-/ready").await_idle()
+            check(successor)
+
+
 class PairWriter(threading.Thread):
     """Two HA replicas in each of two clusters. `a` always sends first, but only in `us` is it preferred."""
 

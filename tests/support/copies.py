@@ -35,7 +35,7 @@ def catalog(leader, shard):
     if answer is None:
         return None
     entries = fields(fields(answer).get(4, [b""])[0]).get(1, [])
-    return {entry[3][0].decode(): entry[6][0] for entry in map(fields, entries) if b"cold-" not in entry[3][0]}
+    return {entry[3][0].decode(): entry[6][0] for entry in map(fields, entries)}
 
 
 def is_listed(cluster, name):

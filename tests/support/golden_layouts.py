@@ -109,7 +109,7 @@ def send(tide, writes):
 
 
 def compact(tide):
-    """Flushes, erases deleted data, compacts, and moves old blocks to the cold store."""
+    """Flushes, erases deleted data, and compacts."""
     golden.post(tide, "/api/v1/admin/compact", wait="true")
     golden.post(tide, "/api/v1/admin/tsdb/clean_tombstones")
     tide.await_idle()

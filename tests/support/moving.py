@@ -36,7 +36,6 @@ MOMENTS = {
 }
 
 # For tiered().
-TIERING = "tiering: {store: %s, after: 1d, interval: 20ms}\n"
 
 # Errors that are allowed while the store rejects writes.
 REFUSED = b"/in progress"
@@ -144,33 +143,6 @@ def tidy(node, store, left_max, timeout=TIMEOUT_S):
             return len(left)
         time.sleep(0.3)
     raise AssertionError("%d blocks are left in the store: %s" % (len(left), left[:5]))
-
-
-def tiered(writer, querier):
-    """Writes old samples of its own tenant, and counts all of them. Each round waits until they are in the cold store,
-    from where the next compaction takes them back."""
-    begin, written = NOW_MS - 300 * HOUR_MS, []
-
-    def is_cold():
-        reply = until_answered(
-            lambda: querier.get("/api/v1/query", "old", query="sum(count_over_time(m[30d]))", time=AT)
-        )
-        assert reply.status == 200 and [each["value"][1] for each in reply.json()["data"]["result"]] == [
-            str(20 * len(written))
-        ], reply
-        stats = until_answered(lambda: querier.get("/api/v1/status/blocks", "old")).json()["data"]
-        return stats["samples"] >= 20 * len(written) and stats.get("coldBlocks") == stats["blocks"]
-
-    def one_round():
-        written.append(begin + len(written) * 1000)
-        body = b"".join(v1_series({"__name__": "m", "s": str(s)}, [(written[-1], 1.0)]) for s in range(20))
-        reply = until_answered(lambda: writer.write(body, tenant="old"))
-        assert reply.status == 204, reply
-        while not is_cold() and not (thread.stopping and thread.done):
-            time.sleep(0.1)
-
-    thread = Repeated(one_round)
-    return thread
 
 
 def deleting(writer, querier):

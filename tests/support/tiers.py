@@ -1,4 +1,4 @@
-"""Data of all signals for the tests of tiered storage."""
+"""Data of all signals for the tests of stores."""
 import contextlib
 import os
 import time
@@ -54,12 +54,11 @@ def flush(node):
     admin(node, "backup")
 
 
-def await_cold(node, tenant="a", hot=0):
-    """Waits for the background work, checks that all but `hot` blocks are cold, and returns the number of those."""
+def await_stored(node, tenant="a"):
+    """Waits for the background work, checks that no block is in the data directory, and returns how many there are."""
     node.await_idle()
-    stats = node.block_stats(tenant)
-    assert stats.get("coldBlocks") == stats["blocks"] - hot > 0, stats
-    return stats["coldBlocks"]
+    assert names(node.data_dir + "/blocks") == set()
+    return node.block_stats(tenant)["blocks"]
 
 
 @contextlib.contextmanager

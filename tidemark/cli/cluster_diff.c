@@ -11,8 +11,8 @@ static const char *warning_of(struct tide_slice before, struct tide_slice after,
 {
     if (tide_config_may_shorten_retention(before, after, change->key))
         return " (may delete data, after a grace period)";
-    if (tide_slice_eq(change->key, TIDE_SLICE("tiering.store")) && change->left.ptr != NULL)
-        return " (its blocks are not migrated: queries fail for them unless you copy them)";
+    if (tide_slice_eq(change->key, TIDE_SLICE("tiering.store")))
+        return " (migrates all blocks)";
     return "";
 }
 

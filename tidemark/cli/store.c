@@ -17,12 +17,11 @@
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1, EXIT_NEEDS_CHANGE = 3 };
 
-static const char store_usage[] =
-    "Usage: tidemark store COMMAND [options]\n"
-    "\n"
-    "Works on blocks.store and tiering.store without a server. Name them as for tidemark run, "
-    "such\n"
-    "as with --config.file, or with --set blocks.store=s3://BUCKET/PREFIX.\n";
+static const char store_usage[] = "Usage: tidemark store COMMAND [options]\n"
+                                  "\n"
+                                  "Works on the store without a server. Name it as for tidemark "
+                                  "run, such as with --config.file,\n"
+                                  "or with --set blocks.store=s3://BUCKET/PREFIX.\n";
 
 static const char handover_usage[] =
     "Usage: tidemark handover [options]\n"
@@ -67,14 +66,16 @@ static enum tide_err repair_and_set_aside(const struct tide_config *config,
                                           struct tide_offline_options options,
                                           struct tide_diag *diag)
 {
-    const char *const stores[] = {options.hot.url, options.cold.url, config->backup_store.url};
+    const char *const stores[] = {options.store.url, options.cold.url, config->backup_store.url};
     bool has_changes;
     enum tide_err err;
     int lock;
 
-    if (!options.is_hot_private)
+    if (!options.is_of_ingester &&
+        (options.store.url == NULL ||
+         !tide_ingester_dir_contains(config->data_dir, options.store.url)))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "blocks.store is outside of the data directory, or is a link or a "
+                             "the store is outside of the data directory, or is a link or a "
                              "mount, so --set-aside is not needed: keep this directory, and start "
                              "with a new one and the same store");
     err = tide_file_lock(config->data_dir, &lock, diag); /* It fails while the process runs. */
@@ -94,23 +95,22 @@ struct store_flags {
 
 static int run(const char *command, const struct tide_config *config, struct store_flags given)
 {
-    struct tide_offline_options options = {.cold = config->cold_store,
-                                           .backup_title = config->blocks_backup,
+    struct tide_offline_options options = {.backup_title = config->blocks_backup,
                                            .signals = *process_signals(),
                                            .is_quick = given.is_quick,
                                            .reports_epoch = given.sets_aside,
                                            .out = stdout};
     struct tide_diag diag = {{0}};
-    struct attach_store hot;
+    struct attach_store store;
     bool needs_change = false;
-    enum tide_err err;
+    enum tide_err err = attach_choose_store(config, &store, &diag);
 
-    attach_choose_store(config, &hot);
-    options.hot = hot.options;
-    options.is_of_ingester = hot.is_of_ingester;
-    options.is_hot_private =
-        hot.is_of_ingester ||
-        (options.hot.url != NULL && tide_ingester_dir_contains(config->data_dir, options.hot.url));
+    if (err != TIDE_OK)
+        return failure("store", err, &diag);
+    options.store = store.options;
+    options.is_of_ingester = store.is_of_ingester;
+    if (store.has_cold_store)
+        options.cold = config->tiering_store;
     if (strcmp(command, "show") == 0)
         err = tide_offline_show(&options, &diag);
     else if (strcmp(command, "check") == 0)

@@ -1,4 +1,5 @@
 #include "attach.h"
+#include "standalone_object_store.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
@@ -19,19 +20,6 @@
 
 /* ---- The stores ---- */
 
-void attach_choose_store(const struct tide_config *config, struct attach_store *out)
-{
-    const struct tide_slice shared_store =
-        tide_settings_get(tide_buf_view(&config->cluster_settings), TIDE_SLICE("blocks.store"));
-
-    out->options = tide_config_store(config);
-    out->is_of_ingester =
-        config->in_cluster && tide_slice_eq(shared_store, TIDE_SLICE(TIDE_OBJECTS_CLUSTER));
-    snprintf(out->folder, sizeof(out->folder), "%s/blocks", config->data_dir);
-    if (out->is_of_ingester)
-        out->options.url = out->folder;
-}
-
 /* Leaves *out NULL if there is no such store. */
 static enum tide_err open_store(struct tide_objects_options options, struct tide_objects **out)
 {
@@ -43,6 +31,41 @@ static enum tide_err open_store(struct tide_objects_options options, struct tide
     options.is_read_only = true;
     err = tide_objects_lazy(out);
     return err == TIDE_OK ? tide_objects_lazy_set(*out, &options) : err;
+}
+
+static void choose_blocks_store(struct tide_config config, struct attach_store *out)
+{
+    const struct tide_slice shared_store =
+        tide_settings_get(tide_buf_view(&config.cluster_settings), TIDE_SLICE("blocks.store"));
+
+    config.has_cold_store = true;
+    *out = (struct attach_store){.options = tide_config_store(&config)};
+    out->is_of_ingester =
+        config.in_cluster && tide_slice_eq(shared_store, TIDE_SLICE(TIDE_OBJECTS_CLUSTER));
+    snprintf(out->folder, sizeof(out->folder), "%s/blocks", config.data_dir);
+    if (out->is_of_ingester)
+        out->options.url = out->folder;
+}
+
+enum tide_err attach_choose_store(const struct tide_config *config, struct attach_store *out,
+                                  struct tide_diag *diag)
+{
+    struct tide_objects *blocks = NULL, *tiering = NULL;
+    enum tide_err err;
+
+    choose_blocks_store(*config, out);
+    if (config->tiering_store.url == NULL)
+        return TIDE_OK;
+    err = open_store(out->options, &blocks);
+    if (err == TIDE_OK)
+        err = open_store(config->tiering_store, &tiering);
+    if (err == TIDE_OK && blocks != NULL)
+        err = tide_store_is_cold(tiering, blocks, &out->has_cold_store, diag);
+    if (!out->has_cold_store)
+        *out = (struct attach_store){.options = config->tiering_store};
+    tide_objects_close(blocks);
+    tide_objects_close(tiering);
+    return err;
 }
 
 /* Closes a store that holds backups, so that nothing attaches to it. The ingester refuses it. */
@@ -88,41 +111,28 @@ static enum tide_err check_permitted(const struct tide_config *config,
         tide_rfc3339_write(writer->active_ms, 1000, 0, active), writer->epoch + 1);
 }
 
-static bool is_shared(const struct tide_config *config, struct tide_objects *hot)
-{
-    char folder[TIDE_OBJECT_PATH_BYTES];
-
-    return hot != NULL && !(tide_objects_folder(hot, folder) &&
-                            tide_ingester_dir_contains(config->data_dir, folder));
-}
-
 static enum tide_err describe(const struct tide_config *config, struct tide_store_description *out,
                               struct tide_diag *diag)
 {
     const char *expecting_key = key_expecting_history(config);
-    struct tide_objects *hot = NULL, *cold = NULL;
+    struct tide_objects *objects = NULL;
     struct tide_writer_status writer;
     struct tide_diag why = {{0}};
     struct attach_store store;
-    enum tide_err err;
+    enum tide_err err = attach_choose_store(config, &store, &why);
 
-    attach_choose_store(config, &store);
-    err = open_store(store.options, &hot);
     if (err == TIDE_OK)
-        err = open_store(config->cold_store, &cold);
+        err = open_store(store.options, &objects);
     if (err == TIDE_OK && !config->blocks_read_only)
-        err = drop_backups(&hot, &why);
-    /* An unreachable cold store must not keep a process from attaching to the hot one. If it is
-     * needed, reading its manifests fails in the same way. */
+        err = drop_backups(&objects, &why);
     if (err == TIDE_OK)
-        (void)!drop_backups(&cold, NULL);
-    if (err == TIDE_OK)
-        err = tide_store_describe(hot, !store.is_of_ingester && is_shared(config, hot), cold,
-                                  config->blocks_backup, out, &writer, &why);
+        err = objects == NULL
+                  ? TIDE_END
+                  : tide_store_describe(objects, config->blocks_backup, out, &writer, &why);
     if (err == TIDE_OK && (err = check_permitted(config, &writer, &why)) != TIDE_OK)
         tide_store_description_deinit(out);
-    tide_objects_close(hot);
-    tide_objects_close(cold);
+    out->has_cold_store = err == TIDE_OK && store.has_cold_store;
+    tide_objects_close(objects);
     if (err == TIDE_END && expecting_key != NULL)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
                              "%s: the object store has no manifests to attach to", expecting_key);
@@ -183,7 +193,9 @@ enum tide_err attach_standalone(const struct tide_config *config, const _Atomic 
     err = await_store(config, stop, &store, diag);
     if (err != TIDE_OK)
         return err == TIDE_END ? TIDE_OK : err;
-    err = tide_ingester_attach_dir(config->data_dir, &store, diag);
+    err = store_standalone_attach(config, store.has_cold_store, diag);
+    if (err == TIDE_OK)
+        err = tide_ingester_attach_dir(config->data_dir, &store, diag);
     *shard_count = store.shard_count;
     tide_store_description_deinit(&store);
     return err;

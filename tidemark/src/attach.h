@@ -6,16 +6,19 @@
 #include "tide/cluster/store_description.h"
 #include "tide/config/config.h"
 
-/* The hot store as a process can read it before there is a cluster. Do not copy it, because
+/* The store as a process can read it before there is a cluster. Do not copy it, because
  * options.url may point into it. */
 struct attach_store {
     struct tide_objects_options options;
     bool is_of_ingester; /* It is only this node's folder of the peer store. */
+    bool has_cold_store; /* See tide_store_is_cold(). */
     char folder[4200];
 };
 
-/* Sets *out, which borrows from config. */
-void attach_choose_store(const struct tide_config *config, struct attach_store *out);
+/* Sets *out, which borrows from config. Errors with diag: those of tide_store_is_cold(). */
+TIDE_CHECK_RESULT enum tide_err attach_choose_store(const struct tide_config *config,
+                                                    struct attach_store *out,
+                                                    struct tide_diag *diag);
 
 /* Prepares the data directory of a single process, if it is new and the stores have manifests. Sets
  * *shard_count to that of an attached directory, and leaves it alone otherwise. A new directory

@@ -2,14 +2,17 @@
 
 #include "process.h"
 #include "standalone_object_store.h"
+#include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
+#include "tide/base/format.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_limit.h"
 #include "tide/base/metrics.h"
 #include "tide/cluster/declaration.h"
+#include "tide/ingester/attach.h"
 #include "tide/object/migration.h"
 #include "tide/tenant/tenant.h"
 
@@ -29,6 +32,12 @@ TIDE_GAUGE(differing, "tide_cluster_settings_mismatched", "",
  * times the second. Its index takes about 1/700 of its size in memory. */
 #define CACHE_DISK_PART 10u
 #define CACHE_MEMORY_FACTOR 2u
+/* With tiering it may take all of the disk, up to the memory times this. */
+#define TIERING_MEMORY_FACTOR 32u
+/* A single process that cannot begin its migration to tiering.store tries again after these times.
+ */
+#define RETRY_MS_MIN 500
+#define RETRY_MS_MAX 60000
 /* A sample waits for the end of its two-hour partition before blocks.flush_delay begins. */
 #define MEAN_FLUSH_WAIT_MS 3600000
 
@@ -36,6 +45,12 @@ struct cluster_settings {
     const struct tide_config *own; /* The configuration at the start of the process. */
     struct tide_objects *objects;
     struct tide_limits *limits;
+
+    /* Held by whoever changes `now` or `ingester` of a single process, or chooses its store. It
+     * comes before the other locks, and guards the next two fields. */
+    pthread_mutex_t reload_lock;
+    int64_t retry_ms;
+    uint32_t tries;
 
     pthread_mutex_t locations_lock; /* Guards the next two fields, which a cluster does not need. */
     struct store_locations locations;
@@ -73,13 +88,16 @@ static bool same_options(const struct tide_objects_options *a, const struct tide
            same_text(a->region, b->region) && a->path_style == b->path_style &&
            same_text(a->access_key, b->access_key) && same_text(a->secret_key, b->secret_key) &&
            same_text(a->sse, b->sse) && same_text(a->sse_kms_key_id, b->sse_kms_key_id) &&
-           same_text(a->storage_class, b->storage_class) && a->is_read_only == b->is_read_only;
+           same_text(a->storage_class, b->storage_class) && a->is_read_only == b->is_read_only &&
+           a->keep_ms == b->keep_ms;
 }
 
 static bool same_store(const struct tide_config *a, const struct tide_config *b)
 {
     return same_text(a->blocks_store, b->blocks_store) && same_options(&a->s3, &b->s3) &&
-           a->blocks_read_only == b->blocks_read_only;
+           a->blocks_read_only == b->blocks_read_only &&
+           same_options(&a->tiering_store, &b->tiering_store) &&
+           a->has_cold_store == b->has_cold_store;
 }
 
 static enum tide_err cache_open(struct tide_objects *objects, const struct tide_config *c)
@@ -99,6 +117,8 @@ static enum tide_err cache_open(struct tide_objects *objects, const struct tide_
     if (c->blocks_disk_cache_is_default) {
         options.bytes_max =
             tide_min_u64(size / CACHE_DISK_PART, CACHE_MEMORY_FACTOR * tide_memory_limit(""));
+        if (c->tiering_store.url != NULL)
+            options.bytes_max = tide_min_u64(size, TIERING_MEMORY_FACTOR * tide_memory_limit(""));
         /* With less than a tenth free, marked blocks are deleted early, and a kubelet evicts pods.
          * A cache that nobody has asked for must cause neither. */
         options.disk_free_bytes_min = tide_max_u64(reserve_bytes, size / CACHE_DISK_PART);
@@ -116,21 +136,26 @@ static enum tide_err store_set(struct cluster_settings *cluster_settings,
                                struct tide_slice previous_store, uint64_t previous_store_id,
                                struct tide_diag *diag)
 {
-    const struct tide_objects_options newest = tide_config_store(c);
-    struct tide_objects_options previous = {.url = NULL};
+    const struct tide_objects_options newest = tide_config_store(c), none = {.url = NULL};
+    struct tide_objects_options previous = none;
     struct tide_config before;
-    enum tide_err err;
+    enum tide_err err = previous_store_id == 0
+                            ? TIDE_OK
+                            : tide_config_with_settings(own, previous_store, &before, diag);
 
-    if (previous_store_id == 0)
-        return tide_objects_migration_set(cluster_settings->objects, &newest, &previous, 0);
-    err = tide_config_with_settings(own, previous_store, &before, diag);
     if (err != TIDE_OK)
         return err;
-    previous = tide_config_store(&before);
+    if (previous_store_id != 0)
+        previous = tide_config_store(&before);
     previous.is_read_only = newest.is_read_only;
     err = tide_objects_migration_set(cluster_settings->objects, &newest, &previous,
                                      previous_store_id);
-    tide_config_deinit(&before);
+    if (previous_store_id != 0)
+        tide_config_deinit(&before);
+    if (err == TIDE_OK &&
+        (c->has_cold_store || tide_objects_cold(cluster_settings->objects) != NULL))
+        err = tide_objects_migration_set_cold(cluster_settings->objects,
+                                              c->has_cold_store ? &c->tiering_store : &none);
     return err;
 }
 
@@ -152,7 +177,13 @@ static enum tide_err locations_open_locked(struct cluster_settings *cluster_sett
                                     &there, diag);
     if (err != TIDE_OK)
         return err;
-    there.blocks_read_only = config->blocks_read_only; /* The locations do not have this key. */
+    /* The locations have only the address of the store. */
+    there.blocks_read_only = config->blocks_read_only;
+    there.has_cold_store = config->tiering_store.url != NULL && there.tiering_store.url == NULL;
+    if (there.has_cold_store)
+        there.tiering_store = config->tiering_store;
+    else if (config->tiering_store.url != NULL)
+        there.tiering_store.keep_ms = config->tiering_store.keep_ms;
     cluster_settings->changes += previous.len > 0;
     err = store_set(cluster_settings, config, &there, previous,
                     previous.len > 0 ? cluster_settings->changes : 0, diag);
@@ -166,10 +197,15 @@ static bool same_locations(const struct store_locations *a, const struct store_l
            tide_slice_eq(tide_buf_view(&a->previous), tide_buf_view(&b->previous));
 }
 
-/* Follows the store in config. If it cannot be used, the last one stays in use. reopen: the stores
- * are set even if their addresses have not changed. */
+enum store_update {
+    STORE_FOLLOW,
+    STORE_REOPEN,  /* The stores are set even if their addresses have not changed. */
+    STORE_END_COLD /* tiering.store becomes the store. */
+};
+
+/* Follows the store in config. If it cannot be used, the last one stays in use. */
 static void locations_update(struct cluster_settings *cluster_settings,
-                             const struct tide_config *config, bool reopen)
+                             const struct tide_config *config, enum store_update update)
 {
     struct store_locations next = {{0}, {0}};
     struct tide_diag diag = {{0}};
@@ -181,8 +217,9 @@ static void locations_update(struct cluster_settings *cluster_settings,
     if (err == TIDE_OK)
         err =
             store_standalone_select(config, tide_ingester_identity_seed(cluster_settings->ingester),
-                                    store_id, &next, &diag);
-    reopen = reopen || !same_locations(&cluster_settings->locations, &next);
+                                    store_id, update == STORE_END_COLD, &next, &diag);
+    const bool reopen =
+        update == STORE_REOPEN || !same_locations(&cluster_settings->locations, &next);
     store_locations_deinit(&cluster_settings->locations);
     cluster_settings->locations = next;
     if (reopen)
@@ -195,6 +232,44 @@ static void locations_update(struct cluster_settings *cluster_settings,
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
 }
 
+/* A reader copies nothing, and its new store may have another ID. It forgets its own also
+ * afterwards, because a check of the old store may have found it again. */
+static enum tide_err switch_store(struct cluster_settings *cluster_settings, struct tide_diag *diag)
+{
+    struct tide_ingester *ingester = cluster_settings->ingester;
+    const bool is_reader = cluster_settings->now.blocks_read_only;
+    enum tide_err err = tide_ingester_check_cold_store(ingester, diag);
+
+    if (err == TIDE_OK && is_reader)
+        err = tide_ingester_forget_store_id(ingester, diag);
+    if (err != TIDE_OK)
+        return err;
+    locations_update(cluster_settings, &cluster_settings->now, STORE_END_COLD);
+    return is_reader ? tide_ingester_forget_store_id(ingester, diag) : TIDE_OK;
+}
+
+/* Tries to begin the migration that makes the cold store the only one. */
+static void end_cold_store(struct cluster_settings *cluster_settings)
+{
+    struct tide_diag diag = {{0}};
+
+    if (tide_format() < TIDE_FORMAT_0_5 ||
+        pthread_mutex_trylock(&cluster_settings->reload_lock) != 0)
+        return;
+    if (cluster_settings->ingester != NULL && tide_clock_mono_ms() >= cluster_settings->retry_ms) {
+        const enum tide_err err = switch_store(cluster_settings, &diag);
+
+        if (err != TIDE_OK && cluster_settings->tries > 0)
+            tide_log(err == TIDE_ERR_BUSY ? TIDE_LOG_INFO : TIDE_LOG_ERROR, "tidemark",
+                     "tiering.store cannot become the store yet; will retry", "error=%s",
+                     diag.text);
+        cluster_settings->retry_ms =
+            tide_clock_mono_ms() +
+            tide_backoff_ms(cluster_settings->tries++, RETRY_MS_MIN, RETRY_MS_MAX);
+    }
+    pthread_mutex_unlock(&cluster_settings->reload_lock);
+}
+
 void cluster_settings_store_migrated(void *context, uint64_t store_id)
 {
     const struct tide_objects_options none = {.url = NULL};
@@ -202,6 +277,10 @@ void cluster_settings_store_migrated(void *context, uint64_t store_id)
     struct tide_diag diag = {{0}};
     enum tide_err err = TIDE_OK;
 
+    if (store_id == 0) {
+        end_cold_store(cluster_settings);
+        return;
+    }
     pthread_mutex_lock(&cluster_settings->locations_lock);
     if (store_id == cluster_settings->changes && cluster_settings->locations.previous.len > 0) {
         err = store_standalone_migrated(cluster_settings->own->data_dir,
@@ -297,8 +376,6 @@ static enum tide_err take_locked(struct cluster_settings *cluster_settings,
     const struct tide_ingester_options options = process_ingester_options(next, NULL);
     enum tide_err err = tide_limits_set(cluster_settings->limits, &next->limits);
 
-    if (err == TIDE_OK && !same_options(&cluster_settings->now.cold_store, &next->cold_store))
-        err = tide_objects_migration_set_cold(cluster_settings->objects, &next->cold_store);
     if (err == TIDE_OK && cluster_settings->ingester != NULL)
         err = tide_ingester_settings_set(cluster_settings->ingester, &options);
     if (err != TIDE_OK) {
@@ -324,7 +401,7 @@ static enum tide_err config_with_locked(const struct cluster_settings *cluster_s
 
     if (err == TIDE_OK && cluster_settings->is_file_read_only) {
         out->blocks_read_only = true;
-        out->cold_store.is_read_only = true;
+        out->tiering_store.is_read_only = true;
     }
     return err;
 }
@@ -332,11 +409,13 @@ static enum tide_err config_with_locked(const struct cluster_settings *cluster_s
 /* Applies the settings of a cluster. The parameters are the fields of its map. */
 static enum tide_err apply_locked(struct cluster_settings *cluster_settings,
                                   struct tide_slice settings, struct tide_slice previous_store,
-                                  uint64_t previous_store_id, struct tide_diag *diag)
+                                  uint64_t previous_store_id, bool has_cold_store,
+                                  struct tide_diag *diag)
 {
     struct tide_config next;
     enum tide_err err = config_with_locked(cluster_settings, settings, &next, diag);
 
+    next.has_cold_store = has_cold_store;
     if (err == TIDE_OK &&
         (!cluster_settings->owned || cluster_settings->previous_store_id != previous_store_id ||
          !same_store(&cluster_settings->now, &next))) {
@@ -361,7 +440,8 @@ static enum tide_err reload_read_only_locked(struct cluster_settings *cluster_se
     if (cluster_settings->owned)
         err = apply_locked(cluster_settings, tide_buf_view(&cluster_settings->settings),
                            tide_buf_view(&cluster_settings->previous_store),
-                           cluster_settings->previous_store_id, &diag);
+                           cluster_settings->previous_store_id,
+                           cluster_settings->now.has_cold_store, &diag);
     if (err != TIDE_OK) /* The next reload tries again. */
         cluster_settings->is_file_read_only = !is_read_only;
     return err;
@@ -377,8 +457,9 @@ static enum tide_err follow_locked(struct cluster_settings *cluster_settings,
     tide_buf_slice(&previous_store, tide_buf_view(&map->previous_store));
     err = previous_store.failed ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&settings);
     if (err == TIDE_OK)
-        err = apply_locked(cluster_settings, tide_buf_view(&settings),
-                           tide_buf_view(&previous_store), map->previous_store_id, diag);
+        err =
+            apply_locked(cluster_settings, tide_buf_view(&settings), tide_buf_view(&previous_store),
+                         map->previous_store_id, map->has_cold_store, diag);
     if (err != TIDE_OK) {
         tide_buf_deinit(&settings);
         tide_buf_deinit(&previous_store);
@@ -406,6 +487,7 @@ static bool has_new_settings_locked(const struct cluster_settings *cluster_setti
         map->version <= cluster_settings->version)
         return false;
     return cluster_settings->replication != map->replication ||
+           cluster_settings->now.has_cold_store != map->has_cold_store ||
            cluster_settings->previous_store_id != map->previous_store_id ||
            !tide_slice_eq(tide_buf_view(&cluster_settings->settings),
                           tide_buf_view(&map->settings));
@@ -439,10 +521,9 @@ int64_t cluster_settings_bucket_age_ms(struct cluster_settings *cluster_settings
     int64_t age_ms = INT64_MAX;
 
     pthread_mutex_lock(&cluster_settings->lock);
-    if (tide_objects_url_is_bucket(now->cold_store.url))
-        age_ms = now->tiering.after_ms;
-    if (tide_objects_url_is_bucket(now->blocks_store))
-        age_ms = tide_min_i64(age_ms, now->blocks_flush_delay_ms + MEAN_FLUSH_WAIT_MS);
+    if (tide_objects_url_is_bucket(tide_config_store(now).url))
+        age_ms = tide_max_i64(tide_config_store(now).keep_ms,
+                              now->blocks_flush_delay_ms + MEAN_FLUSH_WAIT_MS);
     pthread_mutex_unlock(&cluster_settings->lock);
     return age_ms;
 }
@@ -450,6 +531,7 @@ int64_t cluster_settings_bucket_age_ms(struct cluster_settings *cluster_settings
 void cluster_settings_ingester_set(struct cluster_settings *cluster_settings,
                                    struct tide_ingester *ingester)
 {
+    pthread_mutex_lock(&cluster_settings->reload_lock);
     pthread_mutex_lock(&cluster_settings->lock);
     cluster_settings->ingester = ingester;
     if (ingester != NULL && !cluster_settings->own->in_cluster) {
@@ -472,7 +554,8 @@ void cluster_settings_ingester_set(struct cluster_settings *cluster_settings,
     }
     pthread_mutex_unlock(&cluster_settings->lock);
     if (ingester != NULL && !cluster_settings->own->in_cluster)
-        locations_update(cluster_settings, cluster_settings->own, true);
+        locations_update(cluster_settings, cluster_settings->own, STORE_REOPEN);
+    pthread_mutex_unlock(&cluster_settings->reload_lock);
 }
 
 enum tide_err cluster_settings_reload(struct cluster_settings *cluster_settings,
@@ -481,6 +564,8 @@ enum tide_err cluster_settings_reload(struct cluster_settings *cluster_settings,
     enum tide_err err = TIDE_OK;
     bool other_store = false;
 
+    pthread_mutex_lock(&cluster_settings->reload_lock);
+    cluster_settings->retry_ms = cluster_settings->tries = 0;
     pthread_mutex_lock(&cluster_settings->lock);
     tide_buf_deinit(&cluster_settings->given);
     cluster_settings->given = next->cluster_settings_given;
@@ -496,7 +581,8 @@ enum tide_err cluster_settings_reload(struct cluster_settings *cluster_settings,
     pthread_mutex_unlock(&cluster_settings->lock);
     if (err == TIDE_OK && !cluster_settings->own->in_cluster)
         locations_update(cluster_settings, &cluster_settings->now,
-                         other_store); /* Only a reload changes now. */
+                         other_store ? STORE_REOPEN : STORE_FOLLOW);
+    pthread_mutex_unlock(&cluster_settings->reload_lock);
     return err;
 }
 
@@ -505,6 +591,12 @@ enum tide_err cluster_settings_reload(struct cluster_settings *cluster_settings,
 struct tide_objects *cluster_settings_objects(const struct cluster_settings *cluster_settings)
 {
     return cluster_settings->objects;
+}
+
+bool cluster_settings_ingesters_compact(const struct cluster_settings *cluster_settings)
+{
+    return tide_objects_is_peerstore(cluster_settings->objects) ||
+           tide_objects_keep_ms(cluster_settings->objects) > 0;
 }
 
 struct tide_limits *cluster_settings_limits(const struct cluster_settings *cluster_settings)
@@ -625,13 +717,15 @@ static void copy_text(char *to, size_t size, const char *text)
     snprintf(to, size, "%s", text != NULL ? text : "");
 }
 
-static void copy_hot_store(const struct tide_config *config, struct cluster_settings_stores *out)
+static void copy_store(const struct tide_config *config, struct cluster_settings_stores *out)
 {
-    copy_text(out->hot.url, sizeof(out->hot.url), config->blocks_store);
-    copy_text(out->hot.endpoint, sizeof(out->hot.endpoint), config->s3.endpoint);
+    const struct tide_objects_options store = tide_config_store(config);
+
+    copy_text(out->url, sizeof(out->url), store.url);
+    copy_text(out->endpoint, sizeof(out->endpoint), store.endpoint);
 }
 
-/* Sets the hot store of a single process, which keeps its previous one if it cannot use that of
+/* Sets the store of a single process, which keeps its previous one if it cannot use that of
  * the configuration. */
 static enum tide_err copy_standalone_store(struct cluster_settings *cluster_settings,
                                            struct cluster_settings_stores *out,
@@ -647,7 +741,7 @@ static enum tide_err copy_standalone_store(struct cluster_settings *cluster_sett
         err = tide_config_with_settings(cluster_settings->own, tide_buf_view(&locations->store),
                                         &there, diag);
         if (err == TIDE_OK) {
-            copy_hot_store(&there, out);
+            copy_store(&there, out);
             tide_config_deinit(&there);
         }
     }
@@ -664,10 +758,8 @@ enum tide_err cluster_settings_stores(struct cluster_settings *cluster_settings,
     memset(out, 0, sizeof(*out));
     pthread_mutex_lock(&cluster_settings->lock);
     out->is_read_only = now->blocks_read_only;
-    copy_text(out->cold.url, sizeof(out->cold.url), now->cold_store.url);
-    copy_text(out->cold.endpoint, sizeof(out->cold.endpoint), now->cold_store.endpoint);
     if (in_cluster) {
-        copy_hot_store(now, out);
+        copy_store(now, out);
         out->is_migrating = cluster_settings->previous_store_id != 0;
     }
     pthread_mutex_unlock(&cluster_settings->lock);
@@ -744,6 +836,7 @@ enum tide_err cluster_settings_new(const struct tide_config *own, struct cluster
         return err;
     }
     pthread_mutex_init(&cluster_settings->lock, NULL);
+    pthread_mutex_init(&cluster_settings->reload_lock, NULL);
     pthread_mutex_init(&cluster_settings->locations_lock, NULL);
     cluster_settings->own = own;
     cluster_settings->now = *own;
@@ -754,8 +847,6 @@ enum tide_err cluster_settings_new(const struct tide_config *own, struct cluster
     err = tide_buf_ok(&cluster_settings->given);
     if (err == TIDE_OK)
         err = tide_limits_new(&cluster_settings->limits);
-    if (err == TIDE_OK)
-        err = tide_objects_migration_set_cold(cluster_settings->objects, &own->cold_store);
     if (err == TIDE_OK)
         err = cache_open(cluster_settings->objects, own);
     if (err == TIDE_OK && own->in_cluster)
@@ -785,6 +876,7 @@ void cluster_settings_free(struct cluster_settings *cluster_settings)
     tide_limits_free(cluster_settings->limits);
     tide_split_table_free(cluster_settings->splits);
     pthread_mutex_destroy(&cluster_settings->lock);
+    pthread_mutex_destroy(&cluster_settings->reload_lock);
     pthread_mutex_destroy(&cluster_settings->locations_lock);
     tide_mem_free(cluster_settings);
 }

@@ -41,6 +41,8 @@ int64_t cluster_settings_bucket_age_ms(struct cluster_settings *cluster_settings
 /* Returns the block store. It follows blocks.store, and may be unreachable. Lives as long as
  * cluster_settings. */
 struct tide_objects *cluster_settings_objects(const struct cluster_settings *cluster_settings);
+/* Returns whether the ingesters compact, unless there are compactors. */
+bool cluster_settings_ingesters_compact(const struct cluster_settings *cluster_settings);
 /* Returns the limits of each tenant. They follow the settings and live as long as cluster_settings.
  */
 struct tide_limits *cluster_settings_limits(const struct cluster_settings *cluster_settings);
@@ -65,12 +67,10 @@ TIDE_CHECK_RESULT enum tide_err cluster_settings_config(struct cluster_settings 
                                                         struct tide_config *out,
                                                         struct tide_diag *diag);
 
-/* The stores that are in use, which after a failed change are not those of the configuration. */
+/* The store that is in use, which after a failed change is not that of the configuration. */
 struct cluster_settings_stores {
-    struct {
-        char url[4200], endpoint[512]; /* "" if there is none. */
-    } hot, cold;
-    bool is_migrating; /* Blocks are still being copied from a previous hot store. */
+    char url[4200], endpoint[512]; /* "" if there is none. */
+    bool is_migrating;             /* Blocks are still being copied from a previous store. */
     bool is_read_only;
 };
 /* Errors with diag: those of tide_config_with_settings(). */

@@ -17,6 +17,7 @@
 #include "tide/cluster/conversion.h"
 #include "tide/cluster/declaration.h"
 #include "tide/ingest/ingest.h"
+#include "tide/ingester/attach.h"
 #include "tide/ingester/shard_service.h"
 #include "tide/logengine/read_ops.h"
 #include "tide/logingest/logingest.h"
@@ -107,7 +108,7 @@ static enum tide_err report(void *context, struct tide_arena *arena, Cluster__Re
     out->settings_mismatched = cluster_settings_mismatches(self->cluster_settings);
     out->no_compactor =
         tide_objects_is_configured(cluster_settings_objects(self->cluster_settings)) &&
-        !tide_objects_is_peerstore(cluster_settings_objects(self->cluster_settings)) &&
+        !cluster_settings_ingesters_compact(self->cluster_settings) &&
         tide_shard_service_lacks_compactor(self->shard_service);
     return TIDE_OK;
 }
@@ -287,6 +288,9 @@ static enum tide_err validate_settings(void *context, const struct tide_cluster_
     next->settings = normalized;
     if (err == TIDE_OK)
         err = store_migration_check_requested(map, command, tide_buf_view(&normalized), diag);
+    if (err == TIDE_OK && map->has_cold_store && !next->has_cold_store &&
+        tide_cluster_map_has_tiering(next))
+        err = tide_ingester_check_cold_store(self->ingester, diag);
     if (err != TIDE_OK)
         return err;
     return store_migration_plan(self->config, map, command != NULL && command->force, next, diag);
@@ -462,7 +466,7 @@ static bool on_demand(void *context)
 {
     const struct node *self = context;
 
-    return !tide_objects_is_peerstore(cluster_settings_objects(self->cluster_settings)) ||
+    return !cluster_settings_ingesters_compact(self->cluster_settings) ||
            tide_shard_service_has_compactor(self->shard_service);
 }
 

@@ -139,8 +139,7 @@ static enum tide_err write_settings(const struct process *process, struct tide_j
         return err;
     tide_json_field_i64(json, "timeMs", tide_clock_wall_ms());
     tide_json_field_bool(json, "querier", process->querier != NULL);
-    write_store(process, "blockStore", stores.hot.url, stores.hot.endpoint, json);
-    write_store(process, "coldStore", stores.cold.url, stores.cold.endpoint, json);
+    write_store(process, "blockStore", stores.url, stores.endpoint, json);
     write_store(process, "backupStore", c->backup_store.url, c->backup_store.endpoint, json);
     tide_json_field_i64(json, "backupIntervalMs", c->backup_interval_ms);
     tide_json_field_bool(json, "migrating", stores.is_migrating);

@@ -40,8 +40,8 @@ struct tide_ingester_options process_ingester_options(const struct tide_config *
         .tenants = config->tenants,
         .tenant_count = config->tenant_count,
         .selectors = config->selectors,
-        .downsamples = config->blocks_downsample && config->blocks_store != NULL,
-        .tiering = config->tiering,
+        .downsamples = config->blocks_downsample && tide_config_store(config).url != NULL,
+        .cache_interval_ms = config->tiering_interval_ms,
         .deletion_delay_ms = config->blocks_deletion_delay_ms,
         .archive_interval_ms = config->blocks_archive_interval_ms,
         .take_over = (uint32_t)config->blocks_take_over,
@@ -51,7 +51,9 @@ struct tide_ingester_options process_ingester_options(const struct tide_config *
         .disk_free_bytes_min = config->disk_free_bytes_min,
         .bulk[TIDE_SIGNAL_LOGS] = config->logs_share,
         .bulk[TIDE_SIGNAL_TRACES] = config->traces_share,
-        .format_upgrade_delay_ms = config->format_upgrade_delay_ms,
+        /* A cold store has no WAL archive until the format level allows its migration. */
+        .format_upgrade_delay_ms =
+            config->tiering_store.url != NULL ? 0 : config->format_upgrade_delay_ms,
         /* One more for TIDE_TENANT_INTERNAL. */
         .tenants_max = config->tenants_max + 1,
         .future_skew_ms_max = config->future_skew_ms_max,
@@ -141,7 +143,7 @@ static enum tide_err try_store(const struct tide_config *c, struct tide_diag *di
     struct tide_diag cause = {{0}};
     enum tide_err err;
 
-    if (c->in_cluster || c->blocks_store == NULL || strstr(c->blocks_store, "://") == NULL)
+    if (c->in_cluster || options.url == NULL || strstr(options.url, "://") == NULL)
         return TIDE_OK;
     err = tide_objects_open(&options, &objects, &cause);
     if (err == TIDE_OK) {
@@ -280,7 +282,7 @@ static bool skips_compaction(void *context)
     const struct process *process = context;
 
     return process->member != NULL && (process->config->roles & TIDE_CONFIG_ROLE_INGESTER) != 0 &&
-           tide_objects_is_peerstore(cluster_settings_objects(process->cluster_settings));
+           cluster_settings_ingesters_compact(process->cluster_settings);
 }
 
 uint32_t process_placement_version(struct cluster_settings *cluster_settings,

@@ -27,12 +27,8 @@ static enum tide_err store_open(const struct tide_config *shared, struct block_s
     /* Nothing shows whether other machines have the directory, and they would lead the shards. */
     if (!out->is_local && strstr(options.url, "://") == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "other ingesters may not see the directory in blocks.store: let the "
+                             "other ingesters may not see the directory of the store: let the "
                              "standalone process migrate its blocks to the default store or to S3");
-    if (shared->cold_store.url != NULL && strstr(shared->cold_store.url, "://") == NULL)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "other ingesters may not see the directory in tiering.store: move its "
-                             "objects to S3 (docs/how-to/tiering.md)");
     snprintf(path, sizeof(path), "%s/blocks", shared->data_dir);
     if (out->is_local)
         options.url = path;

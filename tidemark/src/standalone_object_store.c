@@ -92,17 +92,40 @@ static enum tide_err load(const char *data_dir, struct store_locations *out, str
  * the data directory may be moved. */
 static void settings_of(const struct tide_config *config, struct tide_buf *out)
 {
-    const bool is_s3 = config->blocks_store != NULL && strstr(config->blocks_store, "://") != NULL;
+    const struct tide_objects_options store = tide_config_store(config);
+    const char *section = store.keep_ms > 0 ? "tiering" : "blocks";
+    const bool is_s3 = store.url != NULL && strstr(store.url, "://") != NULL;
 
-    if (is_s3 && config->s3.endpoint != NULL)
-        tide_buf_printf(out, "blocks.s3.endpoint=%s\n", config->s3.endpoint);
-    if (config->blocks_store != NULL)
-        tide_buf_printf(out, "blocks.s3.path_style=%s\n",
-                        is_s3 && config->s3.path_style ? "true" : "false");
-    if (is_s3 && config->s3.region != NULL)
-        tide_buf_printf(out, "blocks.s3.region=%s\n", config->s3.region);
-    if (config->blocks_store != NULL && !config->blocks_store_is_default)
-        tide_buf_printf(out, "blocks.store=%s\n", config->blocks_store);
+    if (is_s3 && store.endpoint != NULL)
+        tide_buf_printf(out, "%s.s3.endpoint=%s\n", section, store.endpoint);
+    if (store.url != NULL)
+        tide_buf_printf(out, "%s.s3.path_style=%s\n", section,
+                        is_s3 && store.path_style ? "true" : "false");
+    if (is_s3 && store.region != NULL)
+        tide_buf_printf(out, "%s.s3.region=%s\n", section, store.region);
+    if (store.url != NULL && (store.keep_ms > 0 || !config->blocks_store_is_default))
+        tide_buf_printf(out, "%s.store=%s\n", section, store.url);
+}
+
+static bool has_tiering(const struct store_locations *locations)
+{
+    return tide_settings_get(tide_buf_view(&locations->store), TIDE_SLICE("tiering.store")).len > 0;
+}
+
+enum tide_err store_standalone_attach(const struct tide_config *config, bool has_cold_store,
+                                      struct tide_diag *diag)
+{
+    struct tide_config effective = *config;
+    struct store_locations locations = {{0}, {0}};
+    enum tide_err err;
+
+    effective.has_cold_store = has_cold_store;
+    settings_of(&effective, &locations.store);
+    err = tide_buf_ok(&locations.store);
+    if (err == TIDE_OK)
+        err = save(config->data_dir, &locations, diag);
+    store_locations_deinit(&locations);
+    return err;
 }
 
 static bool same(const struct tide_buf *a, const struct tide_buf *b)
@@ -111,8 +134,8 @@ static bool same(const struct tide_buf *a, const struct tide_buf *b)
 }
 
 enum tide_err store_standalone_select(const struct tide_config *config, uint64_t identity,
-                                      uint64_t store_id, struct store_locations *out,
-                                      struct tide_diag *diag)
+                                      uint64_t store_id, bool ends_cold_store,
+                                      struct store_locations *out, struct tide_diag *diag)
 {
     const struct tide_objects_claim claim = {identity, store_id};
     struct tide_buf wanted = {0}, unused = {0};
@@ -120,10 +143,14 @@ enum tide_err store_standalone_select(const struct tide_config *config, uint64_t
     enum tide_err err;
 
     *out = (struct store_locations){{0}, {0}};
-    settings_of(config, &wanted);
-    err = tide_buf_ok(&wanted);
+    err = load(config->data_dir, out, diag);
+    if (config->tiering_store.url != NULL && !ends_cold_store && out->store.len > 0 &&
+        !has_tiering(out))
+        tide_buf_slice(&wanted, tide_buf_view(&out->store));
+    else
+        settings_of(config, &wanted);
     if (err == TIDE_OK)
-        err = load(config->data_dir, out, diag);
+        err = tide_buf_ok(&wanted);
     if (store_id == 0) /* The store was never used, or was given up. */
         store_locations_deinit(out);
     changes = err == TIDE_OK && wanted.len > 0 && !same(&wanted, &out->store);
@@ -132,7 +159,8 @@ enum tide_err store_standalone_select(const struct tide_config *config, uint64_t
             err = tide_diag_err(diag, TIDE_ERR_INVALID,
                                 "the previous block store migration is not complete");
         if (err == TIDE_OK)
-            err = store_prepare(config, tide_buf_view(&wanted), &claim, diag);
+            err = store_prepare(config, tide_buf_view(&wanted), config->blocks_read_only, &claim,
+                                diag);
         if (err == TIDE_OK) {
             unused = out->previous;
             out->previous = out->store;
@@ -167,19 +195,22 @@ static bool has_value(struct tide_slice settings, const char *key, const char *v
 enum tide_err store_standalone_check_settled(const struct tide_config *config,
                                              struct tide_diag *diag)
 {
-    const bool is_default = strcmp(config->blocks_store, TIDE_OBJECTS_CLUSTER) == 0;
+    const struct tide_objects_options store = tide_config_store(config);
+    const bool is_default = strcmp(store.url, TIDE_OBJECTS_CLUSTER) == 0,
+               is_tiering = store.keep_ms > 0;
     struct store_locations locations = {{0}, {0}};
     enum tide_err err = load(config->data_dir, &locations, diag);
     const struct tide_slice used = tide_buf_view(&locations.store);
-    const bool has_endpoint =
-        strstr(config->blocks_store, "://") != NULL && config->s3.endpoint != NULL;
+    const bool has_endpoint = strstr(store.url, "://") != NULL && store.endpoint != NULL;
 
     if (err == TIDE_OK && locations.previous.len > 0)
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "its block store migration is not complete");
     /* The claim does not show this, since a process leaves it in the stores that it has used. */
     if (err == TIDE_OK && locations.store.len > 0 &&
-        (!has_value(used, "blocks.store", is_default ? "" : config->blocks_store) ||
-         !has_value(used, "blocks.s3.endpoint", has_endpoint ? config->s3.endpoint : "")))
+        (!has_value(used, is_tiering ? "tiering.store" : "blocks.store",
+                    is_default ? "" : store.url) ||
+         !has_value(used, is_tiering ? "tiering.s3.endpoint" : "blocks.s3.endpoint",
+                    has_endpoint ? store.endpoint : "")))
         err = tide_diag_err(
             diag, TIDE_ERR_INVALID,
             "blocks.store is not the store that has its blocks: see %s/blocks-store. For another "

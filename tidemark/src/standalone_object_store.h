@@ -14,14 +14,19 @@ struct store_locations {
 };
 void store_locations_deinit(struct store_locations *locations);
 
+/* Records the store to which a new data directory attaches. Errors with diag: those of files. */
+TIDE_CHECK_RESULT enum tide_err store_standalone_attach(const struct tide_config *config,
+                                                        bool has_cold_store,
+                                                        struct tide_diag *diag);
+
 /* Selects the stores that config names, and persists them. identity and store_id are those of the
  * store in use; store_id is 0 if there is none. If the store of config cannot be used, this returns
  * an error with diag, and *out has the stores that were used before. The caller frees *out in any
- * case. Blocks for some seconds if a new store does not respond. */
-TIDE_CHECK_RESULT enum tide_err store_standalone_select(const struct tide_config *config,
-                                                        uint64_t identity, uint64_t store_id,
-                                                        struct store_locations *out,
-                                                        struct tide_diag *diag);
+ * case. tiering.store takes the place of blocks.store only with ends_cold_store. Blocks for some
+ * seconds if a new store does not respond. */
+TIDE_CHECK_RESULT enum tide_err
+store_standalone_select(const struct tide_config *config, uint64_t identity, uint64_t store_id,
+                        bool ends_cold_store, struct store_locations *out, struct tide_diag *diag);
 /* Records that the migration is complete. */
 TIDE_CHECK_RESULT enum tide_err store_standalone_migrated(const char *data_dir,
                                                           struct store_locations *locations,

@@ -7,28 +7,33 @@
 /* Limit for each request to the new store. Meanwhile the leader of group 0 decides nothing else. */
 #define REQUEST_MS 2000
 
-/* The keys that say where blocks are, in ascending order. */
-static const char *const location_keys[] = {"blocks.s3.endpoint", "blocks.s3.path_style",
-                                            "blocks.s3.region", "blocks.store"};
-#define LOCATION_KEYS (sizeof(location_keys) / sizeof(location_keys[0]))
+#define LOCATION_KEYS 4u
 
-/* Appends the settings that have these keys. */
-static void store_lines(struct tide_slice settings, struct tide_buf *out)
+/* Returns the keys that say where blocks are, in ascending order. */
+static const char *const *location_keys(struct tide_slice settings, bool has_cold_store)
 {
-    for (size_t i = 0; i < LOCATION_KEYS; i++) {
-        const struct tide_slice value =
-            tide_settings_get(settings, tide_slice_str(location_keys[i]));
+    static const char *const of_blocks[LOCATION_KEYS] = {
+        "blocks.s3.endpoint", "blocks.s3.path_style", "blocks.s3.region", "blocks.store"};
+    static const char *const of_tiering[LOCATION_KEYS] = {
+        "tiering.s3.endpoint", "tiering.s3.path_style", "tiering.s3.region", "tiering.store"};
 
-        if (value.len > 0)
-            tide_buf_printf(out, "%s=%.*s\n", location_keys[i], TIDE_SLICE_ARGS(value));
-    }
+    return tide_settings_get(settings, TIDE_SLICE("tiering.store")).len > 0 && !has_cold_store
+               ? of_tiering
+               : of_blocks;
 }
 
-static struct tide_slice store_of(struct tide_slice settings)
+/* Appends the settings of a map that have these keys. */
+static void store_lines(const struct tide_cluster_map *map, struct tide_buf *out)
 {
-    const struct tide_slice store = tide_settings_get(settings, TIDE_SLICE("blocks.store"));
+    const struct tide_slice settings = tide_buf_view(&map->settings);
+    const char *const *keys = location_keys(settings, map->has_cold_store);
 
-    return tide_slice_eq(store, TIDE_SLICE("none")) ? (struct tide_slice){NULL, 0} : store;
+    for (size_t i = 0; i < LOCATION_KEYS; i++) {
+        const struct tide_slice value = tide_settings_get(settings, tide_slice_str(keys[i]));
+
+        if (value.len > 0)
+            tide_buf_printf(out, "%s=%.*s\n", keys[i], TIDE_SLICE_ARGS(value));
+    }
 }
 
 /* Checks that the folder for blocks of a cluster's own store is not another store, such as the old
@@ -56,7 +61,8 @@ static enum tide_err check_folder(const struct tide_config *own,
 }
 
 enum tide_err store_prepare(const struct tide_config *own, struct tide_slice settings,
-                            const struct tide_objects_claim *claim, struct tide_diag *diag)
+                            bool is_read_only, const struct tide_objects_claim *claim,
+                            struct tide_diag *diag)
 {
     const struct tide_objects_claim anybody = {.identity = claim->identity};
     struct tide_objects_options options;
@@ -71,7 +77,8 @@ enum tide_err store_prepare(const struct tide_config *own, struct tide_slice set
         return err;
     options = tide_config_store(&config);
     options.deadline_ms = REQUEST_MS;
-    options.is_read_only = options.is_read_only || (!own->in_cluster && own->blocks_read_only);
+    const char *const key = options.keep_ms > 0 ? "tiering.store" : "blocks.store";
+    options.is_read_only = is_read_only;
     err = tide_objects_lazy(&objects);
     if (err == TIDE_OK)
         err = tide_objects_lazy_set(objects, &options);
@@ -91,7 +98,7 @@ enum tide_err store_prepare(const struct tide_config *own, struct tide_slice set
     tide_objects_close(objects);
     tide_config_deinit(&config);
     return err == TIDE_OK ? TIDE_OK
-                          : tide_diag_err(diag, err, "blocks.store: not changed: %s",
+                          : tide_diag_err(diag, err, "%s: not changed: %s", key,
                                           cause.text[0] != '\0' ? cause.text : tide_err_text(err));
 }
 
@@ -108,7 +115,7 @@ static enum tide_err leave(const struct tide_cluster_map *map, struct tide_slice
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "blocks.store: blocks are still being copied from %.*s: wait for that "
                              "migration to complete, or switch back to that store first",
-                             TIDE_SLICE_ARGS(store_of(previous)));
+                             TIDE_SLICE_ARGS(tide_cluster_map_previous_store(map)));
     next->previous_store.len = 0;
     tide_buf_slice(&next->previous_store, now);
     next->previous_store_id = map->store_id;
@@ -127,23 +134,33 @@ enum tide_err store_migration_check_requested(const struct tide_cluster_map *map
                                               const struct tide_cluster_command *command,
                                               struct tide_slice settings, struct tide_diag *diag)
 {
+    const char *const *keys = location_keys(TIDE_SLICE(""), true);
+    const bool has_tiering = tide_settings_get(settings, TIDE_SLICE("tiering.store")).len > 0;
     const char *changed_key = NULL;
     bool is_requested = false;
 
     for (size_t i = 0; i < LOCATION_KEYS; i++) {
-        const struct tide_slice key = tide_slice_str(location_keys[i]);
+        const struct tide_slice key = tide_slice_str(keys[i]);
 
         if (command != NULL && tide_settings_get(command->settings, key).len > 0)
             is_requested = true;
         if (!tide_slice_eq(tide_settings_get(tide_buf_view(&map->settings), key),
                            tide_settings_get(settings, key)))
-            changed_key = location_keys[i];
+            changed_key = keys[i];
     }
+    /* A migration to tiering.store needs no command, but one back to the disks does. */
+    if (has_tiering && !map->has_cold_store && map->format.level >= TIDE_FORMAT_0_5)
+        changed_key = NULL;
+    else if (tide_cluster_map_has_tiering(map) && !map->has_cold_store)
+        changed_key = "tiering.store";
     if (command != NULL && command->force &&
-        tide_settings_get(command->settings, TIDE_SLICE("blocks.store")).len == 0)
+        tide_settings_get(command->settings, has_tiering && !map->has_cold_store
+                                                 ? TIDE_SLICE("tiering.store")
+                                                 : TIDE_SLICE("blocks.store"))
+                .len == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--force gives up the blocks that the new store lacks, so name that "
-                             "store with it: blocks.store=...");
+                             "store with it: blocks.store=... or tiering.store=...");
     /* A store without a store ID has no blocks. */
     if (changed_key == NULL || is_requested || map->store_id == 0)
         return TIDE_OK;
@@ -159,17 +176,22 @@ enum tide_err store_migration_plan(const struct tide_config *own,
                                    const struct tide_cluster_map *map, bool force,
                                    struct tide_cluster_map *next, struct tide_diag *diag)
 {
-    const struct tide_slice store = store_of(tide_buf_view(&next->settings));
+    const struct tide_slice store = tide_cluster_map_store(next);
     const bool copied =
         map->store_id != 0 && !force; /* A store without a store ID has no blocks. */
+    const bool is_read_only = tide_slice_eq(
+        tide_settings_get(tide_buf_view(&next->settings), TIDE_SLICE("blocks.read_only")),
+        TIDE_SLICE("true"));
     struct tide_buf now = {0}, wanted = {0};
     enum tide_err err;
 
-    store_lines(tide_buf_view(&map->settings), &now);
-    store_lines(tide_buf_view(&next->settings), &wanted);
+    store_lines(map, &now);
+    store_lines(next, &wanted);
     err = tide_buf_ok(&now) == TIDE_OK ? tide_buf_ok(&wanted) : TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK && !tide_slice_eq(tide_buf_view(&now), tide_buf_view(&wanted))) {
-        if (copied && store.len == 0)
+        if (is_read_only && map->has_cold_store) /* Its writer has copied the blocks. */
+            next->store_id = 0;
+        else if (copied && store.len == 0)
             err = tide_diag_err(diag, TIDE_ERR_INVALID,
                                 "blocks.store: there are blocks, which would become unreadable; "
                                 "--force abandons them");
@@ -179,7 +201,7 @@ enum tide_err store_migration_plan(const struct tide_config *own,
             const struct tide_objects_claim claim = {next->identity_seed, next->store_id};
 
             /* After other errors the command would be retried. */
-            if (store_prepare(own, tide_buf_view(&next->settings), &claim, diag) != TIDE_OK)
+            if (store_prepare(own, tide_buf_view(&wanted), is_read_only, &claim, diag) != TIDE_OK)
                 err = TIDE_ERR_INVALID;
         }
     }

@@ -31,7 +31,7 @@ TIDE_CHECK_RESULT enum tide_err store_migration_plan(const struct tide_config *o
  * the store. Errors with diag: TIDE_ERR_EXISTS, the store belongs to another Tidemark; errors of
  * the store. Blocks for some seconds if the store does not respond. */
 TIDE_CHECK_RESULT enum tide_err store_prepare(const struct tide_config *own,
-                                              struct tide_slice settings,
+                                              struct tide_slice settings, bool is_read_only,
                                               const struct tide_objects_claim *claim,
                                               struct tide_diag *diag);
 

@@ -16,8 +16,6 @@ interface Sum {
   blocks: number;
   bytes: number;
   samples: number;
-  coldBlocks?: number;
-  coldBytes?: number;
   minTimeMs?: number;
   maxTimeMs?: number;
 }
@@ -71,12 +69,6 @@ const TENANTS: Column<Storage["tenants"][0]>[] = [
   { title: "oldest", by: (one) => one.minTimeMs ?? 0, cell: (one) => when(one.minTimeMs) },
   { title: "newest", by: (one) => one.maxTimeMs ?? 0, cell: (one) => when(one.maxTimeMs) },
 ];
-const COLD: (typeof TENANTS)[0] = {
-  title: "in the cold store",
-  number: true,
-  by: (one) => one.coldBytes ?? 0,
-  cell: (one) => bytesText(one.coldBytes ?? 0),
-};
 const COMPACTIONS: Column<Compaction>[] = [
   { title: "tenant", cell: (one) => one.tenant },
   { title: "shard", number: true, cell: (one) => one.shard },
@@ -142,12 +134,6 @@ function Blocks({ data }: { data: Storage | null }) {
       ) : (
         <dl class="facts">
           <Fact name="size">{bytesText(data.bytes)}</Fact>
-          {!!data.coldBytes && (
-            <>
-              <Fact name="hot">{bytesText(data.bytes - data.coldBytes)}</Fact>
-              <Fact name="in the cold store">{bytesText(data.coldBytes)}</Fact>
-            </>
-          )}
           <Fact name="blocks">{countText(data.blocks)}</Fact>
           <Fact name="samples">{countText(data.samples)}</Fact>
           <Fact name="bytes per sample">{(data.bytes / data.samples).toFixed(2)}</Fact>
@@ -188,7 +174,7 @@ function Blocks({ data }: { data: Storage | null }) {
               ? `The ${data.tenants.length} largest of ${data.tenantCount} tenants`
               : "Tenants"}
           </h2>
-          <Table label="Tenants" columns={data.coldBytes ? [...TENANTS, COLD] : TENANTS} rows={data.tenants} sort={2} />
+          <Table label="Tenants" columns={TENANTS} rows={data.tenants} sort={2} />
         </section>
       )}
       <History graphs={HISTORY} range={WEEK} />

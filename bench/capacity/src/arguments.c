@@ -32,7 +32,7 @@ static const char usage[] =
 
 /* The options that need more than to be stored. 0 and NULL mean that they were not given. */
 struct given {
-    const char *retention, *downsampled_retentions[RESOLUTION_COUNT], *cold_after;
+    const char *retention, *downsampled_retentions[RESOLUTION_COUNT], *tiering_after;
     const char *signal_retentions[SIGNAL_COUNT];
     const char *store, *topology;
     struct tide_option_texts sizes;
@@ -72,8 +72,8 @@ static enum tide_err read_options(int argc, char **argv, struct capacity_argumen
         TIDE_OPTION_SECTION("Blocks"),
         {"--store disk|s3", TIDE_OPTION_TEXT, &g->store,
          "On the disks of the replicas, or once in S3 (default: disk)."},
-        {"--tiering-after DURATION", TIDE_OPTION_TEXT, &g->cold_after,
-         "Move older blocks from the disks to S3 (default: never)."},
+        {"--tiering-after DURATION", TIDE_OPTION_TEXT, &g->tiering_after,
+         "Store the blocks in S3, and keep those of this time on the disks, too."},
         {"--downsample", TIDE_OPTION_FLAG, &g->downsample,
          "Add data downsampled to 5 minutes and 1 hour."},
         {"--hourly-only", TIDE_OPTION_FLAG, &g->hourly_only, "Leave out the first of these."},
@@ -213,11 +213,11 @@ static enum tide_err read_blocks(const struct given *g, struct capacity_load *lo
     load->has_bucket = strcmp(g->store, "s3") == 0;
     if (!load->has_bucket && strcmp(g->store, "disk") != 0)
         return invalid(diag, "--store: must be disk or s3");
-    if (load->has_bucket && g->cold_after != NULL)
+    if (load->has_bucket && g->tiering_after != NULL)
         return invalid(diag, "--tiering-after needs --store disk");
     err = read_retention("--retention", g->retention, &load->retention_s, diag);
     if (err == TIDE_OK)
-        err = read_retention("--tiering-after", g->cold_after, &load->cold_after_s, diag);
+        err = read_retention("--tiering-after", g->tiering_after, &load->cached_s, diag);
     return err == TIDE_OK ? read_downsampling(g, load, diag) : err;
 }
 
@@ -331,7 +331,7 @@ static bool is_same_file(const char *path, const char *other_path)
 
 static enum tide_err check_output(const struct capacity_arguments *a, struct tide_diag *diag)
 {
-    const bool needs_bucket = a->helm && (a->load.cold_after_s > 0 || a->load.has_bucket);
+    const bool needs_bucket = a->helm && (a->load.cached_s > 0 || a->load.has_bucket);
     const char *const name = a->bucket;
     const char *const input = a->recording != NULL ? a->recording : a->measurements;
 

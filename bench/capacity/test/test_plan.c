@@ -206,27 +206,16 @@ static void test_plan__a_bucket_takes_all_blocks_or_the_old_ones(void **state)
 
     (void)state;
     assert_true(plan_on(load, machine).bucket_bytes == 0);
-    load.cold_after_s = 30 * DAY_S;
+    load.cached_s = 30 * DAY_S;
     plan = plan_on(load, machine);
     assert_near(plan.normal.block_bytes, all_bytes * 44 / 104);
-    assert_near(plan.bucket_bytes, all_bytes * 60 / 104);
-    load.cold_after_s = 0;
+    assert_near(plan.bucket_bytes, all_bytes);
+    load.cached_s = 0;
     load.has_bucket = true;
     plan = plan_on(load, machine);
     assert_true(plan.normal.block_bytes == 0);
     assert_near(plan.bucket_bytes, all_bytes);
     assert_true(has_note(&plan.not_measured, "bucket"));
-}
-
-static void test_plan__early_tiering_leaves_room_for_the_last_merge(void **state)
-{
-    struct capacity_load load = load_of(1e6, 1);
-    struct capacity_plan plan;
-
-    (void)state;
-    load.cold_after_s = DAY_S;
-    plan = plan_on(load, machine);
-    assert_near(plan.normal.compaction_bytes, 14 * plan.blocks.bytes_per_day);
 }
 
 static void test_plan__downsampled_data_has_its_own_retention(void **state)
@@ -320,7 +309,7 @@ static void test_helm__one_process_with_tiering(void **state)
     struct capacity_load load = load_of(1e5, 1);
 
     (void)state;
-    load.cold_after_s = 7 * DAY_S;
+    load.cached_s = 7 * DAY_S;
     assert_helm(load,
                 "mode: single\n"
                 "config:\n"
@@ -393,7 +382,6 @@ int main(void)
         TEST(test_plan__larger_machines_have_fewer_shards),
         TEST(test_plan__a_cluster_leaves_memory_for_repair),
         TEST(test_plan__a_bucket_takes_all_blocks_or_the_old_ones),
-        TEST(test_plan__early_tiering_leaves_room_for_the_last_merge),
         TEST(test_plan__downsampled_data_has_its_own_retention),
         TEST(test_plan__what_cannot_run_or_was_not_measured_is_refused),
         TEST(test_plan__warns_beyond_what_was_checked),

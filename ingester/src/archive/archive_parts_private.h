@@ -23,9 +23,9 @@ struct exposure {
     int64_t since_ms;              /* The lowest backlog.since_ms, or 0. */
     struct gap gaps[TIDE_SIGNALS]; /* Without what flushes have closed. */
 };
-struct exposure tide__exposure(struct shard_state *state, enum tier tier);
-/* Returns what the archive in a tier may forget of a state, once a manifest says so. */
-struct coverage tide__state_coverage(struct shard_state *state, enum tier tier);
+struct exposure tide__exposure(struct shard_state *state);
+/* Returns what the archive may forget of a state, once a manifest says so. */
+struct coverage tide__state_coverage(struct shard_state *state);
 /* Logs a change in a shard, and waits for it. Errors: those of tide__history_propose(). */
 TIDE_CHECK_RESULT enum tide_err tide__archive_propose(struct tide_ingester *ingester,
                                                       uint32_t shard,
@@ -39,8 +39,6 @@ struct rollback_check {
     bool is_read;
     uint64_t generation; /* That of the stores. */
     uint32_t epoch;
-    int64_t since_ms; /* Periods before this time, by the writer's and the store's clock, are left
-                         out. */
     struct extent *totals;
     size_t count, capacity;
 };
@@ -48,11 +46,8 @@ struct rollback_check {
 TIDE_CHECK_RESULT enum tide_err tide__rollback_check(struct rollback_check *check,
                                                      const struct new_writer *writer, bool is_off,
                                                      struct tide_diag *diag);
-/* Returns the time from which on periods may have records that a shard lacks, or 0 for all. The
- * store has got its newest manifest at manifest_ms. It is a pure function. */
-int64_t tide__rollback_since_ms(enum tier tier, int64_t manifest_ms, int64_t now_ms);
-/* Returns the sequence number up to which a shard knows the records in a tier. */
-uint64_t tide__archive_sequence(struct shard_state *state, enum tier tier);
+/* Returns the sequence number up to which a shard knows its records. */
+uint64_t tide__archive_sequence(struct shard_state *state);
 
 /* ---- uploader.c. Threads: one at a time. ---- */
 
@@ -69,7 +64,6 @@ struct open_period {
 
 struct uploader {
     struct tide_ingester *ingester;
-    enum tier tier;
     uint64_t generation;   /* That of the stores in which the period began. */
     int64_t last_start_ms; /* The next period begins after this time. */
     struct open_period period;
@@ -83,11 +77,10 @@ struct uploader {
     _Atomic uint32_t pending_notes;
     _Atomic uint32_t pending_sequences; /* The same for the items with sequence numbers. */
 };
-/* Uploads one segment with the backlogs of the shards that this node leads and that may write to a
- * tier. After an error, the next call uploads the same one. Returns TIDE_END if there is no such
+/* Uploads one segment with the backlogs of the shards that this node leads and that may write.
+ * After an error, the next call uploads the same one. Returns TIDE_END if there is no such
  * shard, or nothing to upload. Errors with diag: those of files and of the store. */
-TIDE_CHECK_RESULT enum tide_err tide__upload(struct uploader *uploader, enum tier tier,
-                                             struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__upload(struct uploader *uploader, struct tide_diag *diag);
 /* Makes the next segment begin a new period. */
 void tide__uploader_end_period(struct uploader *uploader);
 void tide__uploader_deinit(struct uploader *uploader);
@@ -132,7 +125,6 @@ struct target {
     uint64_t incarnation, replay; /* With others, it is another target. */
     struct tide_map periods;      /* struct progress */
     struct truncation truncations[TIDE_SIGNALS];
-    struct tide_buf known_tombstones; /* Their indexes at the last turn, as uint64_t. */
 
     /* Appliers set these when they have rejected a push. */
     _Atomic int push_err; /* enum tide_err */
@@ -251,14 +243,13 @@ int64_t tide__replayer_turn(struct replayer *replayer);
 
 /* ---- gc.c. Threads: one at a time for each listing. ---- */
 
-/* Deletes the periods in a tier that are covered, and lets shards drop the tombstones that no
+/* Deletes the periods that are covered, and lets shards drop the tombstones that no
  * segment needs any more. The periods of this node with a start before ended_before_ms get no
- * further segment. It updates the listing of this tier, and uses the others as they are. Errors
+ * further segment. It updates the listing. Errors
  * with diag: those of the store and of the log. */
 TIDE_CHECK_RESULT enum tide_err
-tide__archive_collect(struct tide_ingester *ingester, enum tier tier,
-                      struct archive_listing listings[TIERS], int64_t ended_before_ms,
-                      const _Atomic bool *stop, struct tide_diag *diag);
+tide__archive_collect(struct tide_ingester *ingester, struct archive_listing *listing,
+                      int64_t ended_before_ms, const _Atomic bool *stop, struct tide_diag *diag);
 /* Lets shards drop all such tombstones, because there is no archive. */
 void tide__archive_release_tombstones(struct tide_ingester *ingester);
 /* Returns for how many tombstones of a tenant, or of all if it is empty, the archive may have data.

@@ -206,8 +206,6 @@ TIDE_CHECK_RESULT enum tide_err tide__archive_prepare_writer(const struct new_wr
  * TIDE_ERR_UNAVAILABLE. */
 TIDE_CHECK_RESULT enum tide_err tide__archive_await_replay(struct tide_ingester *ingester,
                                                            uint32_t shard, struct tide_diag *diag);
-/* Must be called before the blocks of a flush are published. */
-void tide__archive_before_publish(struct tide_shard *shard, const struct tide_signal *signal);
 /* The first step of a purge, for a shard that this node leads. `id` is the same for all shards.
  * Sets *tombstones to the number of those whose data the archive may have. Errors with diag: those
  * of the store. */

@@ -28,9 +28,7 @@ struct published {
 
 struct collection {
     struct tide_ingester *ingester;
-    enum tier tier;
-    struct archive_listing *listings; /* For each tier. */
-    struct archive_listing *listing;  /* That of this one. */
+    struct archive_listing *listing;
     struct tide_routing routing;
     uint32_t writer_shard; /* This node leads it. */
     bool is_confirmed;     /* The store has shown that this shard is still its writer. */
@@ -44,7 +42,7 @@ struct collection {
 
 static bool is_writer(const struct collection *collection, uint32_t shard)
 {
-    return tide__history_role(collection->ingester, collection->tier, shard) == WRITER_ACTIVE;
+    return tide__history_role(collection->ingester, shard) == WRITER_ACTIVE;
 }
 
 /* Returns whether this node leads a shard that is the writer as far as it knows, and gets one. */
@@ -64,8 +62,7 @@ static enum tide_err confirm_writer(struct collection *collection)
 
     if (collection->is_confirmed)
         return TIDE_OK;
-    err = tide__history_sync(collection->ingester, collection->tier, collection->writer_shard,
-                             collection->diag);
+    err = tide__history_sync(collection->ingester, collection->writer_shard, collection->diag);
     if (!is_writer(collection, collection->writer_shard))
         return TIDE_ERR_CANCELED;
     /* A full disk has no room for a manifest until something is deleted. */
@@ -96,7 +93,7 @@ static bool may_be_covered(const struct collection *collection, const struct per
         if (shard == NULL)
             continue;
         state = tide__shard_state(shard);
-        coverage = tide__state_coverage(state, collection->tier);
+        coverage = tide__state_coverage(state);
         is_covered = !tide__extent_overlaps(&total, &state->range) || covers(&coverage, &total);
         tide__state_unref(state);
         tide__shard_release(shard);
@@ -235,7 +232,7 @@ uint64_t tide__archive_count_tombstones(struct shard_state *state, struct tide_s
 
 /* Returns the lowest index that a record of a shard can have, unless a segment has it. Returns 0 if
  * the floor of the shard should stay. */
-static uint64_t unarchived_index(struct tide_ingester *ingester, enum tier tier, uint32_t shard)
+static uint64_t unarchived_index(struct tide_ingester *ingester, uint32_t shard)
 {
     struct shard_state *state = tide__history_led_state(ingester, shard);
     struct state_summary summary;
@@ -244,7 +241,7 @@ static uint64_t unarchived_index(struct tide_ingester *ingester, enum tier tier,
     if (state == NULL)
         return 0;
     summary = tide__state_summary(state);
-    if (summary.replay == 0 && tide__history_role(ingester, tier, shard) == WRITER_ACTIVE &&
+    if (summary.replay == 0 && tide__history_role(ingester, shard) == WRITER_ACTIVE &&
         tide__archive_count_tombstones(state, TIDE_SLICE("")) > 0)
         index = tide_min_u64(summary.catalog_index, tide__backlog_first_index(state));
     tide__state_unref(state);
@@ -284,9 +281,7 @@ static uint64_t first_index(const struct archive_listing *listing,
     return index;
 }
 
-/* Raises the floor of a shard to the lowest index in the periods that are left, or to `index`.
- * Nothing replays those that the archive has left in another tier. They count all the same, because
- * only a tombstone above the floor makes a purge erase them. */
+/* Raises the floor of a shard to the lowest index in the periods that are left, or to `index`. */
 static enum tide_err raise_floor(const struct collection *collection, uint32_t shard,
                                  uint64_t index)
 {
@@ -297,9 +292,7 @@ static enum tide_err raise_floor(const struct collection *collection, uint32_t s
     state = err == TIDE_OK ? tide__history_led_state(collection->ingester, shard) : NULL;
     if (state == NULL)
         return err;
-    for (enum tier tier = 0; tier < TIERS; tier++)
-        if (!tide__tier_is_private(collection->ingester, tier))
-            index = tide_min_u64(index, first_index(&collection->listings[tier], &state->range));
+    index = tide_min_u64(index, first_index(collection->listing, &state->range));
     is_higher = index > tide__state_summary(state).archive_floor;
     tide__state_unref(state);
     return is_higher ? set_floor(collection->ingester, shard, index) : TIDE_OK;
@@ -309,8 +302,10 @@ static enum tide_err raise_floor(const struct collection *collection, uint32_t s
  * the floor rises above them. */
 void tide__archive_release_tombstones(struct tide_ingester *ingester)
 {
+    if (tide_objects_cold(ingester->options.objects) != NULL) /* That may have the archive. */
+        return;
     for (uint32_t shard = 0; shard < ingester->shard_count; shard++) {
-        const uint64_t index = unarchived_index(ingester, TIER_HOT, shard);
+        const uint64_t index = unarchived_index(ingester, shard);
 
         if (index != 0 && tide__history_lose_archive(ingester, shard) == TIDE_OK)
             (void)!set_floor(ingester, shard, index); /* The next call tries again. */
@@ -323,12 +318,10 @@ static enum tide_err collect(struct collection *collection, const uint64_t *unar
                              int64_t ended_before_ms, const _Atomic bool *stop)
 {
     struct archive_listing *listing = collection->listing;
-    struct tide_objects *store = tide__tier_store(collection->ingester, collection->tier);
+    struct tide_objects *store = tide__store(collection->ingester);
     enum tide_err err =
         store == NULL ? TIDE_ERR_CANCELED : tide__listing_update(listing, store, collection->diag);
 
-    if (err == TIDE_OK && collection->tier != tide__archive_tier(collection->ingester))
-        err = tide__listing_summarize(listing, collection->diag); /* See raise_floor(). */
     for (size_t i = 0; err == TIDE_OK && i < listing->count; i++) {
         if (is_responsible(collection, &listing->periods[i], ended_before_ms))
             err = delete_if_covered(collection, &listing->periods[i], stop);
@@ -340,14 +333,12 @@ static enum tide_err collect(struct collection *collection, const uint64_t *unar
     return err;
 }
 
-enum tide_err tide__archive_collect(struct tide_ingester *ingester, enum tier tier,
-                                    struct archive_listing listings[TIERS], int64_t ended_before_ms,
-                                    const _Atomic bool *stop, struct tide_diag *diag)
+enum tide_err tide__archive_collect(struct tide_ingester *ingester, struct archive_listing *listing,
+                                    int64_t ended_before_ms, const _Atomic bool *stop,
+                                    struct tide_diag *diag)
 {
     struct collection collection = {.ingester = ingester,
-                                    .tier = tier,
-                                    .listings = listings,
-                                    .listing = &listings[tier],
+                                    .listing = listing,
                                     .routing = tide_ingester_routing(ingester),
                                     .diag = diag};
     const uint32_t shard_count = collection.routing.shard_count;
@@ -360,8 +351,7 @@ enum tide_err tide__archive_collect(struct tide_ingester *ingester, enum tier ti
     collection.published = tide_mem_array(shard_count, sizeof(*collection.published));
     /* This comes before the listing, so each record is in one of the two. */
     for (uint32_t shard = 0; unarchived != NULL && shard < shard_count; shard++)
-        unarchived[shard] =
-            tier == tide__archive_tier(ingester) ? unarchived_index(ingester, tier, shard) : 0;
+        unarchived[shard] = unarchived_index(ingester, shard);
     if (unarchived != NULL && collection.published != NULL)
         err = collect(&collection, unarchived, ended_before_ms, stop);
     tide_mem_free(collection.manifests.list);

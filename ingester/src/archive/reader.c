@@ -107,39 +107,6 @@ static enum tide_err restart_replay(struct tide_ingester *ingester, struct targe
     return err;
 }
 
-static bool has_tombstone(const struct target *target, uint64_t index)
-{
-    for (size_t i = 0; i < target->tombstone_count; i++)
-        if (target->tombstones[i].index == index)
-            return true;
-    return false;
-}
-
-/* Above the floor, only an undelete ends a tombstone. The writer then has the data in its hot
- * blocks again. A reader of a cold store lacks those, so it replays all records once more. */
-static enum tide_err follow_undeletes(struct target *target)
-{
-    const uint64_t *known = (const void *)target->known_tombstones.ptr;
-    const size_t known_count = target->known_tombstones.len / sizeof(*known);
-    struct tide_buf indexes = {0};
-    bool has_ended = false;
-
-    for (size_t i = 0; i < target->tombstone_count; i++)
-        tide_buf_add(&indexes, &target->tombstones[i].index, sizeof(*known));
-    if (indexes.failed) {
-        tide_buf_deinit(&indexes);
-        return TIDE_ERR_NO_MEMORY;
-    }
-    if (!tide_slice_eq(tide_buf_view(&indexes), tide_buf_view(&target->known_tombstones)))
-        for (size_t i = 0; !has_ended && i < known_count; i++)
-            has_ended = known[i] > target->floor_index && !has_tombstone(target, known[i]);
-    if (has_ended)
-        tide__target_forget_unlisted(target, &(struct archive_listing){.count = 0});
-    tide_buf_deinit(&target->known_tombstones);
-    target->known_tombstones = indexes;
-    return TIDE_OK;
-}
-
 enum tide_err tide__reader_delete(struct tide_ingester *ingester, struct target *target,
                                   const struct archive_listing *listing)
 {
@@ -151,9 +118,7 @@ enum tide_err tide__reader_delete(struct tide_ingester *ingester, struct target 
         return TIDE_OK;
     change.what_case = ARCHIVE__CHANGE__WHAT_DELETED_INDEX;
     change.deleted_index = tide_max_u64(done_index, tide_max_u64(target->floor_index, 1));
-    if (target->is_reader && tide__archive_tier(ingester) == TIER_COLD)
-        err = follow_undeletes(target);
-    if (err == TIDE_OK && done_index != 0 && done_index < target->floor_index)
+    if (done_index != 0 && done_index < target->floor_index)
         err = restart_replay(ingester, target);
     for (size_t i = 0; err == TIDE_OK && i < target->tombstone_count; i++) {
         const struct tide_tombstone *tombstone = &target->tombstones[i];

@@ -108,8 +108,7 @@ static bool awaits_split(struct tide_ingester *ingester, uint32_t id,
 }
 
 /* Returns whether a shard that this node leads should replay now. */
-static bool is_target(struct tide_ingester *ingester, uint32_t id, struct shard_state *state,
-                      enum tier tier)
+static bool is_target(struct tide_ingester *ingester, uint32_t id, struct shard_state *state)
 {
     const struct state_summary summary = tide__state_summary(state);
     enum writer_role role;
@@ -122,7 +121,7 @@ static bool is_target(struct tide_ingester *ingester, uint32_t id, struct shard_
         return false;
     /* A survivor of a quorum loss first has to adopt the tombstones that it has missed. It cannot
      * before it has repeated a split that the cluster has. */
-    role = tide__history_role(ingester, tier == TIERS ? TIER_HOT : tier, id);
+    role = tide__history_role(ingester, id);
     return role != WRITER_UNKNOWN && !(role == WRITER_BEHIND && awaits_split(ingester, id, state));
 }
 
@@ -150,7 +149,7 @@ static struct target *target_of(struct replayer *replayer, uint32_t id, struct s
     return target;
 }
 
-static enum tide_err find_targets(struct replayer *replayer, enum tier tier)
+static enum tide_err find_targets(struct replayer *replayer)
 {
     struct tide_ingester *ingester = replayer->ingester;
     enum tide_err err = TIDE_OK;
@@ -160,7 +159,7 @@ static enum tide_err find_targets(struct replayer *replayer, enum tier tier)
         struct shard_state *state = tide__history_led_state(ingester, id);
         struct target *target = NULL;
 
-        if (state != NULL && is_target(ingester, id, state, tier)) {
+        if (state != NULL && is_target(ingester, id, state)) {
             target = target_of(replayer, id, state);
             err = target == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
         } else { /* The dictionaries will lack its definitions, so it must begin again. */
@@ -684,11 +683,10 @@ static int64_t pause_after_failure(struct replayer *replayer, enum tide_err err,
 
 int64_t tide__replayer_turn(struct replayer *replayer)
 {
-    const enum tier tier = tide__archive_tier(replayer->ingester);
     struct tide_diag diag = {{0}};
     size_t lacking_count = 0;
     bool is_blocked = false;
-    enum tide_err err = find_targets(replayer, tier);
+    enum tide_err err = find_targets(replayer);
 
     if (err == TIDE_OK && replayer->count > 0)
         err = update_listing(replayer, &diag);

@@ -17,18 +17,15 @@
 #include "tide/base/mem.h"
 #include "tide/object/migration.h"
 
-/* This is for a manifest that was long on its way, and for a clock in the wrong time zone. */
-#define MARGIN_MS INT64_C(86400000)
-
 /* The epoch is the upper part of the number, as for manifests. So the last segments of a writer
  * that is being fenced do not count. */
-uint64_t tide__archive_sequence(struct shard_state *state, enum tier tier)
+uint64_t tide__archive_sequence(struct shard_state *state)
 {
-    struct last_manifest last[TIERS];
+    struct last_manifest last;
 
-    (void)tide__state_last_manifests(state, last);
+    (void)tide__state_last_manifest(state, tide__store(state->ingester), &last);
     return tide_max_u64(tide__state_summary(state).archive_sequence,
-                        tide_manifest_first_number(last[tier].epoch));
+                        tide_manifest_first_number(last.epoch));
 }
 
 /* Keeps only the highest number for each range of keys, however many periods there are. */
@@ -61,17 +58,8 @@ static enum tide_err add_totals(struct rollback_check *check, const Archive__Hea
     return err;
 }
 
-/* The log knows the newest manifest, and so all that was archived before it. Only clocks say which
- * periods those are, so that is used only where reading all would take long. */
-int64_t tide__rollback_since_ms(enum tier tier, int64_t manifest_ms, int64_t now_ms)
-{
-    if (tier != TIER_COLD || manifest_ms <= MARGIN_MS || manifest_ms - MARGIN_MS > now_ms)
-        return 0;
-    return manifest_ms - MARGIN_MS;
-}
-
 static enum tide_err read_totals(struct rollback_check *check, struct tide_ingester *ingester,
-                                 enum tier tier, struct tide_diag *diag)
+                                 struct tide_diag *diag)
 {
     struct tide_objects *store = tide__replay_store(ingester);
     struct archive_listing listing = {.count = 0};
@@ -79,7 +67,7 @@ static enum tide_err read_totals(struct rollback_check *check, struct tide_inges
 
     /* A new folder has no claim before its first check, and looks like a mount point. */
     if (store != NULL && !tide_objects_is_remote(store))
-        err = tide__ownership_check(ingester, tier, diag);
+        err = tide__ownership_check(ingester, diag);
     if (store != NULL && err == TIDE_OK)
         err = tide__listing_update(&listing, store, diag);
     check->count = 0;
@@ -88,8 +76,6 @@ static enum tide_err read_totals(struct rollback_check *check, struct tide_inges
         const struct segment *last = &period->segments[period->count - 1];
         char name[TIDE__SEGMENT_NAME_BYTES];
 
-        if (tide_max_i64(last->modified_ms, period->id.start_ms) < check->since_ms)
-            continue;
         err = tide__period_summarize(&listing, period, diag);
         if (err == TIDE_OK && period->summarized_count < period->count)
             tide_log(TIDE_LOG_WARN, "ingester",
@@ -104,31 +90,26 @@ static enum tide_err read_totals(struct rollback_check *check, struct tide_inges
     return err;
 }
 
-/* A takeover reads them again, because another copy has been the writer until then. The child of a
- * split has no manifest yet, and needs no more than the other shards. */
+/* A takeover reads them again, because another copy has been the writer until then. */
 static enum tide_err update_totals(struct rollback_check *check, const struct new_writer *writer,
                                    bool is_off, struct tide_diag *diag)
 {
     const uint64_t generation = tide_objects_generation(writer->ingester->options.objects);
-    const int64_t since_ms =
-        tide__rollback_since_ms(writer->tier, writer->manifest_ms, tide_clock_wall_ms());
     struct tide_diag why = {{0}};
     const char *cause;
     enum tide_err err;
 
-    if (check->is_read && check->generation == generation && check->epoch >= writer->epoch &&
-        (check->since_ms <= since_ms || writer->manifest_ms == 0))
+    if (check->is_read && check->generation == generation && check->epoch >= writer->epoch)
         return TIDE_OK;
     check->generation = generation;
     check->epoch = writer->epoch;
-    check->since_ms = since_ms - TIDE_WRITER_HEARTBEAT_MS; /* That includes the other shards. */
-    err = read_totals(check, writer->ingester, writer->tier, &why);
+    err = read_totals(check, writer->ingester, &why);
     check->is_read = err == TIDE_OK;
     if (err == TIDE_OK || err == TIDE_ERR_CANCELED)
         return err;
     cause = why.text[0] != '\0' ? why.text : tide_err_text(err);
     /* A migration may be the way out of a store that fails, and the archive has a gap anyway. */
-    if (!is_off && !tide__tier_is_migrating(writer->ingester))
+    if (!is_off && !tide__store_is_migrating(writer->ingester))
         return tide_diag_err(diag, err,
                              "cannot compare the shard with the WAL archive "
                              "(blocks.archive_interval=0s does without): %s",
@@ -158,9 +139,9 @@ static enum tide_err find_sequence(struct rollback_check *check, const struct ne
 }
 
 /* A replay that is still to be made brings the records anyway, and notes their numbers. */
-static bool lacks_records(struct shard_state *state, enum tier tier, uint64_t sequence)
+static bool lacks_records(struct shard_state *state, uint64_t sequence)
 {
-    return tide__state_summary(state).replay == 0 && sequence > tide__archive_sequence(state, tier);
+    return tide__state_summary(state).replay == 0 && sequence > tide__archive_sequence(state);
 }
 
 static enum tide_err begin_replay(const struct new_writer *writer, struct shard_state *state,
@@ -168,13 +149,13 @@ static enum tide_err begin_replay(const struct new_writer *writer, struct shard_
 {
     Archive__Change change = ARCHIVE__CHANGE__INIT;
     Archive__Rollback rollback = ARCHIVE__ROLLBACK__INIT;
-    struct last_manifest last[TIERS];
+    struct last_manifest last;
     enum tide_err err;
 
-    (void)tide__state_last_manifests(state, last);
+    (void)tide__state_last_manifest(state, tide__store(state->ingester), &last);
     rollback.sequence = sequence;
     rollback.counts_again = tide_format() >= TIDE_FORMAT_0_5;
-    rollback.index = last[writer->tier].catalog_index;
+    rollback.index = last.catalog_index;
     change.what_case = ARCHIVE__CHANGE__WHAT_ROLLBACK;
     change.rollback = &rollback;
     err = tide__archive_propose(writer->ingester, writer->shard, &change);
@@ -203,7 +184,7 @@ enum tide_err tide__rollback_check(struct rollback_check *check, const struct ne
     if (tide__state_summary(writer->state).replay != 0)
         return TIDE_OK;
     err = find_sequence(check, writer, is_off, &sequence, diag);
-    if (err != TIDE_OK || !lacks_records(writer->state, writer->tier, sequence))
+    if (err != TIDE_OK || !lacks_records(writer->state, sequence))
         return err;
     /* This replica may only be behind its own log. */
     err = tide__confirmed_state(writer->ingester, writer->shard, &state, diag);
@@ -211,7 +192,7 @@ enum tide_err tide__rollback_check(struct rollback_check *check, const struct ne
         return err;
     if (state != writer->state) /* It may have other keys. */
         err = TIDE_ERR_CONFLICT;
-    else if (lacks_records(state, writer->tier, sequence))
+    else if (lacks_records(state, sequence))
         err = begin_replay(writer, state, sequence);
     tide__state_unref(state);
     return err;

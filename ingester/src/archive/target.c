@@ -92,7 +92,6 @@ void tide__target_free(struct target *target)
     tide_map_clear(&target->periods, progress_free);
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
         tide_mem_free(target->truncations[signal].replayed);
-    tide_buf_deinit(&target->known_tombstones);
     tide_mem_free(target);
 }
 

@@ -60,8 +60,6 @@ struct segment_builder {
     struct extent extent;
     struct tide_buf open_definitions, open_records;
     struct tide_buf of_record; /* The definitions of one record. */
-    /* The index of the first record of the backlog that lacks labels, or UINT64_MAX. */
-    uint64_t unlabeled_index;
 };
 
 /* After a crash, the flusher removes the files with this prefix. */
@@ -207,8 +205,6 @@ static enum tide_err add_record(struct segment_builder *builder, struct shard_st
         err = export_record(builder, state, record, tenant, &exported);
     if (err != TIDE_OK)
         return err;
-    if (exported.lacks_labels)
-        builder->unlabeled_index = tide_min_u64(builder->unlabeled_index, record->index);
     extent->first_index = extent->last_index = record->index;
     extent->times.min_ms = tide_min_i64(extent->times.min_ms, exported.min_ms);
     extent->times.max_ms = tide_max_i64(extent->times.max_ms, exported.max_ms);
@@ -239,34 +235,6 @@ static void reserve(struct segment_builder *builder, struct shard_state *state,
         &builder->memory, BACKLOG_COPIES * backlog.records.len + SECTION_COPIES * growth, 0, NULL);
 }
 
-struct flush_search {
-    enum tide_signal_id signal;
-    uint64_t index;
-    bool may_have_flushed; /* A flush may have followed the record with that index. */
-};
-
-static void search_flush(void *context, const struct shard_state *state)
-{
-    struct flush_search *search = context;
-    const struct archive_state *archive = &state->archive;
-
-    /* The coverage does not have the flushes during a replay. */
-    search->may_have_flushed = archive->coverage.of[search->signal].index > search->index ||
-                               archive->replay != 0 || archive->replayed_index > search->index;
-}
-
-/* Returns whether a flush may have taken labels that the backlog needs. Otherwise their series were
- * deleted, or belong to the other half of a split. In the hot store, the blocks of that flush take
- * the place of the records, but in the cold one only much later. */
-static bool has_lost_labels(const struct segment_builder *builder, struct shard_state *state)
-{
-    struct flush_search search = {builder->extent.signal, builder->unlabeled_index, false};
-
-    if (builder->unlabeled_index != UINT64_MAX && builder->uploader->tier == TIER_COLD)
-        tide__state_read(state, search_flush, &search);
-    return search.may_have_flushed;
-}
-
 /* Adds the backlog of one signal. */
 static enum tide_err add_backlog(struct segment_builder *builder, uint32_t shard,
                                  struct shard_state *state, enum tide_signal_id signal)
@@ -283,12 +251,11 @@ static enum tide_err add_backlog(struct segment_builder *builder, uint32_t shard
     err = tide_buf_ok(&backlog.records);
     builder->extent = (struct extent){
         .shard = shard, .signal = signal, .range = state->range, .times = TIDE__TIMES_NONE};
-    builder->unlabeled_index = UINT64_MAX;
     while (err == TIDE_OK && tide__backlog_next(&records, &record))
         err = add_record(builder, state, &record);
     tide_buf_deinit(&backlog.records);
     /* The backlog becomes a gap. A corrupt record would otherwise stop the uploads for good. */
-    if (err == TIDE_ERR_CORRUPT || has_lost_labels(builder, state))
+    if (err == TIDE_ERR_CORRUPT)
         tide__backlog_drop(state, signal);
     return err == TIDE_OK ? close_sections(builder) : err;
 }
@@ -322,8 +289,7 @@ static int64_t complete_before(const struct upload_note *note)
 static void find_gaps(const struct uploader *uploader, struct shard_state *state,
                       const struct exposure *exposure, struct upload_note *note)
 {
-    const bool is_published =
-        tide__history_is_published(uploader->ingester, uploader->tier, note->shard);
+    const bool is_published = tide__history_is_published(uploader->ingester, note->shard);
 
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
         struct backlog backlog;
@@ -340,7 +306,7 @@ static bool has_recovery_point(const struct uploader *uploader, uint32_t shard,
 {
     if (tide__state_summary(state).replay != 0) /* That says what the replay can bring back. */
         return false;
-    if (tide__history_has_split(uploader->ingester, uploader->tier, shard, state))
+    if (tide__history_has_split(uploader->ingester, shard, state))
         return true;
     /* Until a manifest has the split, a takeover would give this shard the keys of its child, and
      * would take its point for theirs. But only the segments of the child have them. */
@@ -364,7 +330,7 @@ static enum tide_err add_shard(struct segment_builder *builder, uint32_t shard,
 
     for (enum tide_signal_id signal = 0; err == TIDE_OK && signal < TIDE_SIGNALS; signal++)
         err = add_backlog(builder, shard, state, signal);
-    exposure = tide__exposure(state, uploader->tier);
+    exposure = tide__exposure(state);
     find_gaps(uploader, state, &exposure, &note);
     /* A split has given the shard another state, whose records this one lacks. */
     if (err != TIDE_OK || tide__state_is_retired(state))
@@ -374,7 +340,7 @@ static enum tide_err add_shard(struct segment_builder *builder, uint32_t shard,
     if (exposure.since_ms == 0)
         return TIDE_OK;
     /* The number comes last, so the log has it only after all the records above. */
-    note.sequence = tide__archive_sequence(state, uploader->tier) + 1;
+    note.sequence = tide__archive_sequence(state) + 1;
     err = tide_mem_grow((void **)&uploader->notes, &uploader->note_capacity,
                         uploader->note_count + 1, sizeof(note));
     if (err == TIDE_OK)
@@ -388,7 +354,7 @@ static void skip_shard(void *context, uint32_t shard, enum tide_err why, const c
     (void)context, (void)shard, (void)why, (void)detail;
 }
 
-/* Pins the shards that may write to the tier. Each then has all that it has acknowledged. */
+/* Pins the shards that may write. Each then has all that it has acknowledged. */
 static enum tide_err pin_writers(const struct uploader *uploader, struct tide_pinned *out,
                                  struct tide_diag *diag)
 {
@@ -403,7 +369,7 @@ static enum tide_err pin_writers(const struct uploader *uploader, struct tide_pi
     if (shards == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (uint32_t id = 0; id < shard_count; id++)
-        if (tide__history_role(ingester, uploader->tier, id) == WRITER_ACTIVE)
+        if (tide__history_role(ingester, id) == WRITER_ACTIVE)
             shards[request.shard_count++] = id;
     err = request.shard_count == 0 ? TIDE_END
                                    : tide_ingester_pin(ingester, &request, &limits, out, diag);
@@ -604,26 +570,23 @@ static void log_upload(struct uploader *uploader, const struct upload_note *note
 static bool has_writer(const struct uploader *uploader)
 {
     for (size_t i = 0; i < uploader->note_count; i++)
-        if (tide__history_role(uploader->ingester, uploader->tier, uploader->notes[i].shard) ==
-            WRITER_ACTIVE)
+        if (tide__history_role(uploader->ingester, uploader->notes[i].shard) == WRITER_ACTIVE)
             return true;
     return false;
 }
 
-enum tide_err tide__upload(struct uploader *uploader, enum tier tier, struct tide_diag *diag)
+enum tide_err tide__upload(struct uploader *uploader, struct tide_diag *diag)
 {
     struct tide_ingester *ingester = uploader->ingester;
     const uint64_t generation = tide_objects_generation(ingester->options.objects);
-    struct tide_objects *store = tide__tier_store(ingester, tier);
+    struct tide_objects *store = tide__store(ingester);
     char name[TIDE__SEGMENT_NAME_BYTES], path[PATH_BYTES];
     enum tide_err err = TIDE_OK;
 
     if (store == NULL)
         return TIDE_END;
-    if (tier != uploader->tier || generation != uploader->generation ||
-        (uploader->note_count > 0 && !has_writer(uploader)))
+    if (generation != uploader->generation || (uploader->note_count > 0 && !has_writer(uploader)))
         tide__uploader_end_period(uploader);
-    uploader->tier = tier;
     uploader->generation = generation;
     /* A failed request may have stored the object, so its name never gets other content. */
     if (uploader->note_count == 0)
@@ -632,7 +595,7 @@ enum tide_err tide__upload(struct uploader *uploader, enum tier tier, struct tid
         TIDE_CODE_PROBE("archive: an upload is repeated");
     /* A folder may have been unmounted at any time, and a period may begin in a wrong bucket. */
     if (err == TIDE_OK && (!tide_objects_is_remote(store) || uploader->period.next.number == 0))
-        err = tide__ownership_check(ingester, tier, diag);
+        err = tide__ownership_check(ingester, diag);
     if (err == TIDE_OK)
         err = tide_objects_put(store, tide__segment_name(&uploader->period.next, name),
                                temp_path(uploader, path), diag);

@@ -51,7 +51,7 @@ struct archive {
 
     /* For the thread that replays. */
     struct replayer *replayer;
-    struct archive_listing listings[TIERS];
+    struct archive_listing listing;
     int64_t collected_ms;
     uint64_t collected_check;
 };
@@ -68,16 +68,14 @@ static int64_t interval_ms(struct tide_ingester *ingester)
 /* Returns whether this process knows its stores. */
 static bool knows_stores(const struct tide_ingester *ingester)
 {
-    return tide__tier_store(ingester, TIER_HOT) != NULL;
+    return tide__store(ingester) != NULL;
 }
 
-/* Returns the tier to which this process uploads, or TIERS. */
-static enum tier upload_tier(struct tide_ingester *ingester)
+/* Returns whether this process uploads. */
+static bool uploads(struct tide_ingester *ingester)
 {
-    return knows_stores(ingester) && interval_ms(ingester) > 0 &&
-                   !tide__stores_are_read_only(ingester)
-               ? tide__archive_tier(ingester)
-               : TIERS;
+    return !tide__store_is_private(ingester) && interval_ms(ingester) > 0 &&
+           !tide__stores_are_read_only(ingester);
 }
 
 /* ---- All shards ---- */
@@ -89,7 +87,7 @@ struct totals {
     bool has_unarchived;    /* Some shard has applied a push since its last upload. */
 };
 
-static struct totals add_up(struct tide_ingester *ingester, enum tier tier)
+static struct totals add_up(struct tide_ingester *ingester)
 {
     const int64_t now_ms = tide_clock_wall_ms();
     struct totals totals = {.backlog_bytes = 0};
@@ -100,7 +98,7 @@ static struct totals add_up(struct tide_ingester *ingester, enum tier tier)
 
         if (state == NULL)
             continue;
-        exposure = tide__exposure(state, tier);
+        exposure = tide__exposure(state);
         tide__state_unref(state);
         totals.backlog_bytes += exposure.backlog_bytes;
         totals.has_unarchived = totals.has_unarchived || exposure.since_ms != 0;
@@ -137,11 +135,10 @@ static void give_up(struct tide_ingester *ingester, bool loses_archive)
 static void collect_metrics(void *context, struct tide_buf *out)
 {
     struct archive *archive = context;
-    const enum tier tier = upload_tier(archive->ingester);
     double lag_s = NAN, gap_s = NAN;
 
-    if (tier != TIERS) {
-        const struct totals totals = add_up(archive->ingester, tier);
+    if (uploads(archive->ingester)) {
+        const struct totals totals = add_up(archive->ingester);
 
         lag_s = (double)totals.lag_ms / 1000;
         gap_s = (double)totals.gap_ms / 1000;
@@ -169,15 +166,15 @@ static void publish_position_locked(struct archive *archive)
                  uploader->last_start_ms + (uploader->period.end_ms == 0 ? 1 : 0));
 }
 
-static enum tide_err upload_locked(struct archive *archive, enum tier tier, struct tide_diag *diag)
+static enum tide_err upload_locked(struct archive *archive, struct tide_diag *diag)
 {
     const int64_t start_ms = tide_clock_mono_ms();
     const bool is_retry = archive->uploader.note_count > 0;
     struct tide_diag why = {{0}};
-    enum tide_err err = tide__upload(&archive->uploader, tier, &why);
+    enum tide_err err = tide__upload(&archive->uploader, &why);
 
     if (err == TIDE_OK && is_retry) /* That segment is old by now. */
-        err = tide__upload(&archive->uploader, tier, &why);
+        err = tide__upload(&archive->uploader, &why);
     publish_position_locked(archive);
     if (err == TIDE_OK || err == TIDE_END) {
         atomic_store(&archive->failures, 0);
@@ -200,9 +197,9 @@ static enum tide_err upload_locked(struct archive *archive, enum tier tier, stru
 /* is_current says that the backlogs no longer have the records of the last segment. Until then only
  * the interval counts, so that an early upload does not repeat them, and a stuck shard does not
  * hold up the others. */
-static bool is_upload_due_locked(struct archive *archive, enum tier tier, bool is_current)
+static bool is_upload_due_locked(struct archive *archive, bool is_current)
 {
-    const struct totals totals = add_up(archive->ingester, tier);
+    const struct totals totals = add_up(archive->ingester);
 
     if (!totals.has_unarchived)
         return false;
@@ -220,30 +217,29 @@ static int64_t upload_turn(void *context)
 {
     struct archive *archive = context;
     struct tide_ingester *ingester = archive->ingester;
-    const enum tier tier = upload_tier(ingester);
+    const bool is_on = uploads(ingester);
     const bool is_starting =
         !knows_stores(ingester) && tide_clock_mono_ms() - archive->started_ms < START_MS;
     bool is_current;
 
     if (archive->stop || is_starting)
         return POLL_MS;
-    atomic_store_explicit(&ingester->archives_in_hot_store, tier == TIER_HOT, memory_order_relaxed);
-    if (atomic_exchange(&ingester->archives, tier != TIERS) && tier == TIERS)
+    if (atomic_exchange(&ingester->archives, is_on) && !is_on)
         give_up(ingester, false);
-    if (tier != TIERS && tide__tier_is_migrating(ingester)) /* Segments are not migrated. */
+    if (is_on && tide__store_is_migrating(ingester)) /* Segments are not migrated. */
         give_up(ingester, true);
     pthread_mutex_lock(&archive->lock);
     is_current = atomic_load(&archive->uploader.pending_notes) == 0;
-    if (tier != TIERS && is_upload_due_locked(archive, tier, is_current))
-        (void)!upload_locked(archive, tier, NULL); /* It has logged a failure, and is retried. */
+    if (is_on && is_upload_due_locked(archive, is_current))
+        (void)!upload_locked(archive, NULL); /* It has logged a failure, and is retried. */
     if (is_current)
         archive->uploaded_check = tide_max_u64(archive->uploaded_check, tide_idle_check());
     else
         tide_idle_note_busy("an upload is being logged");
     /* An idle period ends, too, so that it can be deleted. */
     if (archive->uploader.period.end_ms != 0 &&
-        (tier == TIERS || (archive->uploader.note_count == 0 &&
-                           tide_clock_mono_ms() >= archive->uploader.period.end_ms)))
+        (!is_on || (archive->uploader.note_count == 0 &&
+                    tide_clock_mono_ms() >= archive->uploader.period.end_ms)))
         tide__uploader_end_period(&archive->uploader);
     publish_position_locked(archive);
     pthread_mutex_unlock(&archive->lock);
@@ -266,28 +262,22 @@ static void collect_garbage(struct archive *archive)
 {
     struct tide_ingester *ingester = archive->ingester;
     const int64_t ended_before_ms = atomic_load(&archive->ended_before_ms);
+    struct tide_diag diag = {{0}};
+    enum tide_err err = TIDE_OK;
 
     archive->collected_ms = tide_clock_mono_ms();
     archive->collected_check = tide_max_u64(archive->collected_check, tide_idle_check());
-    if (tide__archive_tier(ingester) == TIERS)
+    if (tide__store_is_private(ingester))
         tide__archive_release_tombstones(ingester);
-    /* The cold store may have segments from the time before the hot one became a bucket. It comes
-     * first, because they keep the floor down. */
-    for (enum tier tier = TIERS; tier-- > 0;) {
-        struct tide_diag diag = {{0}};
-        const enum tide_err err =
-            tide__tier_is_private(ingester, tier)
-                ? TIDE_OK
-                : tide__archive_collect(ingester, tier, archive->listings, ended_before_ms,
-                                        &archive->stop, &diag);
-
-        if (err == TIDE_OK || err == TIDE_ERR_CANCELED)
-            continue;
-        tide_metric_add(&failures, 1);
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "failed to delete covered segments of the WAL archive; will retry", "error=%s",
-                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
-    }
+    else
+        err = tide__archive_collect(ingester, &archive->listing, ended_before_ms, &archive->stop,
+                                    &diag);
+    if (err == TIDE_OK || err == TIDE_ERR_CANCELED)
+        return;
+    tide_metric_add(&failures, 1);
+    tide_log(TIDE_LOG_WARN, "ingester",
+             "failed to delete covered segments of the WAL archive; will retry", "error=%s",
+             diag.text[0] != '\0' ? diag.text : tide_err_text(err));
 }
 
 static int64_t replay_turn(void *context)
@@ -307,7 +297,7 @@ enum tide_err tide__archive_prepare_writer(const struct new_writer *writer, stru
 {
     struct tide_ingester *ingester = writer->ingester;
 
-    if (!knows_stores(ingester) || writer->tier != tide__archive_tier(ingester))
+    if (tide__store_is_private(ingester))
         return TIDE_OK;
     return tide__rollback_check(&ingester->archive->rollback, writer, interval_ms(ingester) == 0,
                                 diag);
@@ -334,29 +324,12 @@ enum tide_err tide__archive_await_replay(struct tide_ingester *ingester, uint32_
     return TIDE_OK;
 }
 
-/* The flush will remove series from the head, and with them the labels that their records need. In
- * the hot store its blocks take the place of those records, but in the cold one only much later. If
- * this upload fails, the one that finds labels missing notes a gap. */
-void tide__archive_before_publish(struct tide_shard *shard, const struct tide_signal *signal)
-{
-    struct archive *archive = shard->ingester->archive;
-
-    if (archive == NULL || signal->references == NULL || upload_tier(shard->ingester) != TIER_COLD)
-        return;
-    if (archive->failures > 0) /* Flushes do not wait for a cold store that is away. */
-        return;
-    pthread_mutex_lock(&archive->lock);
-    (void)!upload_locked(archive, TIER_COLD, NULL);
-    pthread_mutex_unlock(&archive->lock);
-}
-
 /* A period goes as a whole, so what comes after the purge must not share one with the rest. */
 enum tide_err tide__archive_prepare_purge(struct tide_ingester *ingester, uint32_t shard,
                                           uint64_t id, struct tide_slice tenant,
                                           uint64_t *tombstones, struct tide_diag *diag)
 {
     struct archive *archive = ingester->archive;
-    const enum tier tier = archive == NULL ? TIERS : upload_tier(ingester);
     struct shard_state *state = tide__history_led_state(ingester, shard);
     enum tide_err err = TIDE_OK;
 
@@ -364,11 +337,11 @@ enum tide_err tide__archive_prepare_purge(struct tide_ingester *ingester, uint32
                       ? 0
                       : tide__archive_count_tombstones(state, tenant);
     tide__state_unref(state);
-    if (tier == TIERS)
+    if (archive == NULL || !uploads(ingester))
         return TIDE_OK;
     pthread_mutex_lock(&archive->lock);
     if (id != archive->purge_id) {
-        err = upload_locked(archive, tier, diag);
+        err = upload_locked(archive, diag);
         if (err == TIDE_OK) {
             tide__uploader_end_period(&archive->uploader);
             publish_position_locked(archive);
@@ -379,22 +352,6 @@ enum tide_err tide__archive_prepare_purge(struct tide_ingester *ingester, uint32
     return err;
 }
 
-/* Returns a time after all items that a shard has archived. A sender's clock may be ahead. */
-static int64_t archived_until_ms(struct tide_ingester *ingester, uint32_t id)
-{
-    struct shard_state *state = tide__history_led_state(ingester, id);
-    int64_t until_ms = tide_clock_wall_ms();
-
-    for (enum tide_signal_id signal = 0; state != NULL && signal < TIDE_SIGNALS; signal++) {
-        struct backlog backlog;
-
-        tide__backlog_copy(state, signal, false, &backlog);
-        until_ms = tide_max_i64(until_ms, backlog.newest_ms);
-    }
-    tide__state_unref(state);
-    return until_ms;
-}
-
 enum tide_err tide__archive_purge(struct tide_ingester *ingester, uint32_t id)
 {
     Archive__Change change = ARCHIVE__CHANGE__INIT;
@@ -403,14 +360,7 @@ enum tide_err tide__archive_purge(struct tide_ingester *ingester, uint32_t id)
         return TIDE_OK;
     atomic_store(&ingester->archive->purged_ms, tide_clock_mono_ms());
     change.what_case = ARCHIVE__CHANGE__WHAT_PURGE;
-    if (upload_tier(ingester) != TIER_COLD) {
-        change.purge = ARCHIVE__CHANGE__PURGE__FLUSH_COVERS;
-    } else if (tide_format() < TIDE_FORMAT_0_5) {
-        change.purge = ARCHIVE__CHANGE__PURGE__LEAVES_GAP;
-    } else {
-        change.what_case = ARCHIVE__CHANGE__WHAT_PURGED_MS;
-        change.purged_ms = archived_until_ms(ingester, id);
-    }
+    change.purge = ARCHIVE__CHANGE__PURGE__FLUSH_COVERS;
     return tide__archive_propose(ingester, id, &change);
 }
 
@@ -468,12 +418,11 @@ void tide__archive_stop(struct tide_ingester *ingester)
 void tide_ingester_archive_now(struct tide_ingester *ingester)
 {
     struct archive *archive = ingester->archive;
-    const enum tier tier = archive == NULL ? TIERS : upload_tier(ingester);
 
-    if (tier == TIERS || archive->failures > 0)
+    if (archive == NULL || !uploads(ingester) || archive->failures > 0)
         return;
     pthread_mutex_lock(&archive->lock);
-    (void)!upload_locked(archive, tier, NULL); /* It has logged a failure. */
+    (void)!upload_locked(archive, NULL); /* It has logged a failure. */
     pthread_mutex_unlock(&archive->lock);
 }
 
@@ -488,8 +437,7 @@ void tide__archive_free(struct tide_ingester *ingester)
     tide_worker_free(archive->replay_thread);
     tide__uploader_deinit(&archive->uploader);
     tide__replayer_free(archive->replayer);
-    for (enum tier tier = 0; tier < TIERS; tier++)
-        tide__listing_deinit(&archive->listings[tier]);
+    tide__listing_deinit(&archive->listing);
     tide_mem_free(archive->rollback.totals);
     pthread_mutex_destroy(&archive->rollback.lock);
     pthread_mutex_destroy(&archive->lock);

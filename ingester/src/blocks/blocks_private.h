@@ -117,7 +117,7 @@ TIDE_CHECK_RESULT enum tide_err tide__block_forget(struct tide_ingester *ingeste
 
 /* ---- object_store_migration.c ---- */
 
-/* Starts copying blocks from the previous store, and to the cold store, whenever there is one. The
+/* Starts copying blocks from the previous store whenever there is one. The
  * shards must be open. */
 TIDE_CHECK_RESULT enum tide_err tide__migration_start(struct tide_ingester *ingester);
 void tide__migration_stop(struct tide_ingester *ingester);
@@ -128,8 +128,9 @@ void tide__migration_report_shard(const struct tide_shard *shard, struct Cluster
 
 /* ---- recent_blocks.c ---- */
 
-/* Returns whether a block belongs into the disk cache, because rules may read it. */
-bool tide__block_is_recent(const struct tide_block_entry *entry);
+/* Returns whether a block belongs into the disk cache, because rules may read it, or because it is
+ * within tide_objects_options.keep_ms. */
+bool tide__block_is_recent(const struct tide_block_entry *entry, int64_t keep_ms);
 /* Starts the worker. The shards must be open. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__recent_blocks_start(struct tide_ingester *ingester);
 void tide__recent_blocks_stop(struct tide_ingester *ingester);

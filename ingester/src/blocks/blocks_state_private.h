@@ -235,19 +235,6 @@ static inline bool tide__flush_only_copies(const struct flush_job *job)
  * tide_objects_put() and tide_flush_ops.flush. */
 TIDE_CHECK_RESULT enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag);
 
-/* ---- tiering.c ---- */
-
-/* Threads: one at a time. */
-struct tiering {
-    struct tide_ingester *ingester;
-    struct tide_mover mover;
-    struct tide_map due; /* The blocks to move, by name. Free them with tide_mem_free(). */
-    int64_t scanned_ms;  /* By tide_clock_mono_ms(). */
-};
-
-/* Moves one block to the cold store. Returns the milliseconds until the next step. */
-int64_t tide__tiering_step(struct tiering *tiering);
-
 /* ---- await_replicas.c ---- */
 
 /* Waits until the preferred HA replicas have delivered the scrapes that were due at requested_ms,

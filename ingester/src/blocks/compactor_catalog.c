@@ -135,8 +135,7 @@ static enum tide_err check_new(struct tide_ingester *ingester, uint32_t shard_id
         err = tide_block_entry_from_message(change->with[i], &entry);
         if (err != TIDE_OK)
             return tide_diag_err(diag, err, "new block %zu has an invalid name or time range", i);
-        /* It only replaces itself. Flushes would wait with this thread for the cold store. */
-        if (tide_block_name_is_cold(entry.name))
+        if (tide_objects_is_cold(objects, entry.name)) /* It only replaces itself. */
             continue;
         snprintf(name, sizeof(name), "%.*s", TIDE_SLICE_ARGS(entry.name));
         err = tide_objects_get(tide_objects_current(objects), name, &blob, diag);
@@ -156,8 +155,7 @@ static void free_space(struct tide_shard *shard)
     if (ingester->replicas == NULL &&
         !tide_objects_is_remote(tide_objects_current(ingester->options.objects)) &&
         tide__gc_is_urgent(state))
-        (void)!tide__history_sync(ingester, TIER_HOT, shard->id,
-                                  NULL); /* It has logged what is wrong. */
+        (void)!tide__history_sync(ingester, shard->id, NULL); /* It has logged what is wrong. */
     tide__state_unref(state);
 }
 
@@ -170,7 +168,7 @@ static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Sto
 
     if (shard == NULL)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u is not on this node", shard_id);
-    err = tide__history_check_writer(context, TIER_HOT, shard_id, diag);
+    err = tide__history_check_writer(context, shard_id, diag);
     if (err == TIDE_ERR_FENCED) /* The compactor may delete what it has uploaded. */
         err = check_made(context, shard_id, change, diag) == TIDE_ERR_CONFLICT ? TIDE_ERR_CONFLICT
                                                                                : err;
@@ -197,12 +195,12 @@ static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Sto
 enum tide_err tide__catalog_announce(struct tide_ingester *ingester, uint32_t shard,
                                      uint64_t upload, uint64_t bytes, struct tide_diag *diag)
 {
-    struct tide_objects *store = tide__tier_store(ingester, TIER_HOT);
+    struct tide_objects *store = tide__store(ingester);
     enum tide_err err;
 
     /* A folder takes no block without its claim, and a new one gets that only now. */
     if (store != NULL && !tide_objects_is_remote(store) &&
-        tide__ownership_check(ingester, TIER_HOT, diag) != TIDE_OK)
+        tide__ownership_check(ingester, diag) != TIDE_OK)
         return TIDE_ERR_UNAVAILABLE;
     err = tide__history_announce(ingester, shard, upload, bytes);
     if (err == TIDE_OK)

@@ -147,14 +147,14 @@ enum tide_err tide__flush_shard(struct flusher *flusher, struct flush_job m, str
     int64_t until_ms = tide_clock_mono_ms() + TIDE_BLOCK_PUBLISH_MS;
     uint64_t seal;
     bool may_be_published = false;
-    enum tide_err err = tide__history_check_store(shard->ingester, TIER_HOT, diag);
+    enum tide_err err = tide__history_check_store(shard->ingester, diag);
 
     /* A copy must not make any head drop an item or a series. */
     TIDE_ASSERT(!tide__flush_only_copies(&m) || (m.cut_ms == EARLIEST_CUT_MS && !m.evicts));
     m.dir = flusher->dir;
     m.stop = &flusher->stop;
     if (err == TIDE_OK)
-        err = tide__history_check_writer(shard->ingester, TIER_HOT, shard->id, diag);
+        err = tide__history_check_writer(shard->ingester, shard->id, diag);
     if (err == TIDE_OK && signal->vacuums != NULL)
         err = prepare_vacuum(flusher, shard);
     if (err == TIDE_OK)
@@ -170,12 +170,10 @@ enum tide_err tide__flush_shard(struct flusher *flusher, struct flush_job m, str
     pthread_rwlock_rdlock(&shard->ingester->publish_lock);
     err = tide__flush_upload(&m, diag);
     if (err == TIDE_OK && m.count > 0)
-        err = tide__history_check_store(shard->ingester, TIER_HOT, diag);
+        err = tide__history_check_store(shard->ingester, diag);
     if (err == TIDE_OK && tide_clock_mono_ms() > until_ms)
         err = tide_diag_err(diag, TIDE_ERR_TIMEOUT, "timed out uploading the blocks");
     if (err == TIDE_OK) {
-        if (!tide__flush_only_copies(&m))
-            tide__archive_before_publish(shard, signal);
         err = propose_publish(&m, seal);
         may_be_published = err != TIDE_ERR_CONFLICT;
     }

@@ -238,7 +238,7 @@ static int64_t cut_for_archive(struct tide_shard *shard, struct shard_state *sta
     struct backlog backlog;
 
     tide__state_read(state, read_archive_facts, &facts);
-    if (!facts.can_cover || now_ms == INT64_MIN || tide__archive_tier(shard->ingester) == TIERS)
+    if (!facts.can_cover || now_ms == INT64_MIN || tide__store_is_private(shard->ingester))
         return INT64_MIN;
     /* Empty heads are flushed, too. Otherwise their next write would cause the purge's flush. */
     if (facts.whole_index < facts.purged_index)

@@ -50,10 +50,10 @@ static bool is_flushed(struct tide_shard *shard, const struct tide_signal *signa
 static enum tide_err await_all_items(struct tide_ingester *ingester, uint32_t id,
                                      struct tide_diag *diag)
 {
-    enum tide_err err = tide__history_check_store(ingester, TIER_HOT, diag);
+    enum tide_err err = tide__history_check_store(ingester, diag);
 
     if (err == TIDE_OK)
-        err = tide__history_check_current(ingester, TIER_HOT, id, diag);
+        err = tide__history_check_current(ingester, id, diag);
     return err == TIDE_OK ? tide__archive_await_replay(ingester, id, diag) : err;
 }
 
@@ -104,7 +104,7 @@ enum tide_err tide__flush_requested(struct tide_ingester *ingester, uint32_t id,
     pthread_rwlock_unlock(&ingester->blocks->flusher->lock);
     tide__shard_release(shard);
     if (err == TIDE_OK) /* Whoever asks for a flush relies on the store alone afterwards. */
-        err = tide__history_sync(ingester, TIER_HOT, id, diag);
+        err = tide__history_sync(ingester, id, diag);
     tide__history_sweep_soon(ingester);
     return err;
 }

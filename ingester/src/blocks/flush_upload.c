@@ -67,7 +67,8 @@ static enum tide_err upload(const struct tide_flush *flush, const struct tide_bl
     pthread_mutex_unlock(&work->lock);
     if (err == TIDE_OK)
         err = tide_objects_put(m->shard->ingester->options.objects, name.text, flush->path, diag);
-    if (err == TIDE_OK && tide__block_is_recent(&entry))
+    if (err == TIDE_OK &&
+        tide__block_is_recent(&entry, tide_objects_keep_ms(m->shard->ingester->options.objects)))
         (void)!tide_objects_keep(m->shard->ingester->options.objects, name.text, entry.bytes,
                                  TIDE_KEEP_FROM_FILE, flush->path);
     (void)unlink(flush->path);

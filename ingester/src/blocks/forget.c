@@ -17,7 +17,7 @@ static enum tide_err check_lost(struct tide_ingester *ingester, const char *name
 
     if (ingester->options.objects == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "there is no store for blocks (blocks.store)");
-    err = tide__ownership_check(ingester, tide__tier_of(tide_slice_str(name)), &why);
+    err = tide__ownership_check(ingester, &why);
     if (err == TIDE_OK) {
         err = tide_objects_get(ingester->options.objects, name, &blob, &why);
         if (err == TIDE_ERR_NOT_FOUND)
@@ -48,18 +48,9 @@ static enum tide_err forget(struct tide_ingester *ingester, uint32_t shard, stru
 enum tide_err tide__block_forget(struct tide_ingester *ingester, uint32_t id, const char *name,
                                  struct tide_diag *diag)
 {
-    uint64_t source_count = 0;
     enum tide_err err = check_lost(ingester, name, diag);
 
-    if (err == TIDE_OK)
-        err =
-            tide__replace_by_cold_sources(ingester, id, tide_slice_str(name), &source_count, diag);
-    if (source_count > 0)
-        tide_log(
-            TIDE_LOG_WARN, "ingester",
-            "replaced a lost block by its sources in the cold store; only its other data is gone",
-            "shard=%u block=%s sources=%llu", id, name, (unsigned long long)source_count);
-    if (err != TIDE_OK || source_count > 0)
+    if (err != TIDE_OK)
         return err;
     err = forget(ingester, id, tide_slice_str(name));
     if (err == TIDE_ERR_NOT_FOUND)

@@ -11,12 +11,12 @@
 /* Errors with diag: TIDE_ERR_UNSUPPORTED, this installation cannot hand its store over. */
 static enum tide_err check_possible(struct tide_ingester *ingester, struct tide_diag *diag)
 {
-    if (tide__tier_is_private(ingester, TIER_HOT))
+    if (tide__store_is_private(ingester))
         return tide_diag_err(
             diag, TIDE_ERR_UNSUPPORTED,
             "the blocks are in the data directories: first migrate them to another "
             "blocks.store (docs/how-to/object-store.md)");
-    if (tide__tier_is_migrating(ingester))
+    if (tide__store_is_migrating(ingester))
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
                              "the migration to blocks.store is not complete yet");
     return TIDE_OK;
@@ -44,7 +44,7 @@ enum tide_err tide__handover_drain(struct tide_ingester *ingester, uint32_t shar
 
     if (err != TIDE_OK)
         return err;
-    err = tide__history_sync(ingester, TIER_HOT, shard, &why);
+    err = tide__history_sync(ingester, shard, &why);
     if (err == TIDE_ERR_FENCED && tide__history_is_handed_over(ingester, shard))
         return TIDE_OK; /* The request is repeated. */
     if (err == TIDE_OK) {
@@ -61,7 +61,7 @@ enum tide_err tide__handover_release(struct tide_ingester *ingester, uint32_t sh
                                      uint32_t *next_epoch, struct tide_diag *diag)
 {
     enum tide_err err = tide__handover_drain(ingester, shard, diag);
-    struct tide_objects *store = tide__tier_store(ingester, TIER_HOT);
+    struct tide_objects *store = tide__store(ingester);
     struct tide_writer_record record = {.exists = false};
 
     if (err == TIDE_OK)

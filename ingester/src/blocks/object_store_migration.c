@@ -1,8 +1,7 @@
 /* Copies blocks from the previous object store into the new one, for the shards that this node
  * leads. Until that is done, all processes read from both (tide/object/migration.h). A shard is
  * done when the new store has all its live and restorable blocks. After a crash or a change of
- * leaders the next pass finds what is still missing. The same thread moves blocks to the cold
- * store. */
+ * leaders the next pass finds what is still missing. */
 #include "blocks_state_private.h"
 
 #include "tide/base/clock.h"
@@ -44,7 +43,6 @@ struct migration {
     struct tide_cluster_map *map; /* The one that names the change; NULL without a cluster. */
     struct tide_worker *worker;
     struct tide_mover mover;
-    struct tiering tiering; /* It has its own mover, so that neither pauses the other. */
     char temp_path[4200];
     bool on_ingesters; /* The new store is the disks of the ingesters. */
     bool remembers;    /* Shards may know what was copied from a previous store. */
@@ -172,7 +170,7 @@ static void drop_held(const struct migration *migration, struct pass *pass, uint
  * migration lasts, so the log must have it before. */
 static enum tide_err finish_shard(const struct migration *migration, struct tide_shard *shard)
 {
-    const enum tide_err err = tide__archive_tier(migration->ingester) == TIERS
+    const enum tide_err err = tide__store_is_private(migration->ingester)
                                   ? TIDE_OK
                                   : tide__history_lose_archive(migration->ingester, shard->id);
 
@@ -193,8 +191,13 @@ static enum tide_err count_shard(struct migration *migration, struct pass *pass,
     struct tide_pinned pinned;
     uint64_t bytes = 0;
     bool is_done = false;
-    enum tide_err err = tide_ingester_pin(migration->ingester, &select, NULL, &pinned, NULL);
+    /* Nobody has asked for a migration to tiering.store, so a clone must not make it. */
+    enum tide_err err = tide_objects_keep_ms(migration->newest) > 0
+                            ? tide__history_check_writer(migration->ingester, shard->id, NULL)
+                            : TIDE_OK;
 
+    if (err == TIDE_OK)
+        err = tide_ingester_pin(migration->ingester, &select, NULL, &pinned, NULL);
     if (err != TIDE_OK)
         return err;
     pass->shard = shard->id;
@@ -241,7 +244,7 @@ static bool any_open(const struct migration *migration)
 
 static enum tide_err count(struct migration *migration, struct pass *pass, struct tide_diag *diag)
 {
-    enum tide_err err = tide__ownership_check(migration->ingester, TIER_HOT, diag);
+    enum tide_err err = tide__ownership_check(migration->ingester, diag);
 
     if (err == TIDE_OK && !migration->on_ingesters)
         err = tide_objects_list(migration->newest, "", see_listed, pass, diag);
@@ -362,6 +365,37 @@ static enum tide_err copy_all(struct migration *migration, struct pass *pass)
     return first;
 }
 
+/* ---- The folder of a single process ---- */
+
+/* Implements tide_objects_sink. An unreferenced block stays for the operator. */
+static bool clear_object(void *context, const char *name, uint64_t, int64_t)
+{
+    const struct migration *migration = context;
+    struct block_record block;
+    uint32_t shard;
+
+    if (!tide_block_name_shard(name, &shard)) {
+        if (tide_slice_starts(tide_slice_str(name), TIDE_SLICE("store/")))
+            (void)!tide_objects_remove(migration->previous, name, NULL);
+        return true;
+    }
+    tide__block_lookup(migration->ingester, shard, name, &block);
+    block.facts.homes_have_it = tide__block_is_wanted(block.facts);
+    block.facts.place = PLACE_RETIRED;
+    (void)!tide__block_delete(migration->previous, name, &block.facts, NULL);
+    return !migration->stop;
+}
+
+/* With tiering, the disk has only a cache. So the blocks leave it once all have been copied. */
+static enum tide_err clear_data_dir(struct migration *migration)
+{
+    if (tide_objects_keep_ms(migration->newest) == 0 ||
+        tide__store_is_private(migration->ingester) ||
+        !tide__objects_are_private(migration->ingester, migration->previous))
+        return TIDE_OK;
+    return tide_objects_list(migration->previous, "", clear_object, migration, NULL);
+}
+
 /* ---- The thread ---- */
 
 /* Removes the claim of the previous store. A node that has not heard of the change can
@@ -377,8 +411,7 @@ static void close_previous(struct migration *migration)
     enum tide_err err = TIDE_OK;
 
     if (migration->ingester->replicas != NULL && !tide_objects_is_peerstore(migration->previous)) {
-        err = tide__replicas_compare(migration->ingester, TIER_HOT, migration->previous, &verdict,
-                                     &diag);
+        err = tide__replicas_compare(migration->ingester, migration->previous, &verdict, &diag);
         if (err == TIDE_OK && verdict == REPLICAS_CURRENT)
             err = tide_objects_release(migration->previous, &claim, &diag);
     }
@@ -400,8 +433,7 @@ static enum tide_err run_pass(struct migration *migration, bool *again)
     migration->remembers = true;
     /* A migration out of the data directory may be what relieves a full disk. */
     migration->mover.reserve_bytes = 0;
-    if (!tide_objects_is_remote(migration->newest) &&
-        tide__tier_is_private(migration->ingester, TIER_HOT))
+    if (!tide_objects_is_remote(migration->newest) && tide__store_is_private(migration->ingester))
         migration->mover.reserve_bytes = migration->ingester->options.disk_free_bytes_min;
     /* Blocks that were put into the previous store before the change are published by then. */
     pthread_rwlock_wrlock(&migration->ingester->publish_lock);
@@ -475,8 +507,9 @@ static bool any_replays(struct tide_ingester *ingester)
     return any;
 }
 
-static int64_t migrate(struct migration *migration)
+static int64_t turn(void *context)
 {
+    struct migration *migration = context;
     const struct tide_ingester_options *options = &migration->ingester->options;
     bool again = false;
     enum tide_err err = TIDE_OK;
@@ -491,23 +524,22 @@ static int64_t migrate(struct migration *migration)
     } else {
         tide_metric_set(&blocks_left, 0);
         tide_metric_set(&bytes_left, 0);
-        if (migration->previous != NULL && options->store_copied != NULL)
-            options->store_copied(options->store_context, migration->store_id);
+        if (migration->previous != NULL && options->store_copied != NULL) {
+            err = clear_data_dir(migration);
+            if (err == TIDE_OK)
+                options->store_copied(options->store_context, migration->store_id);
+        } else if (tide_objects_cold(options->objects) != NULL) {
+            if (!tide__stores_are_read_only(migration->ingester) ||
+                tide__store_is_private(migration->ingester))
+                tide_idle_note_busy("tiering.store is not the store yet");
+            if (options->store_copied != NULL)
+                options->store_copied(options->store_context, 0);
+        }
     }
     atomic_store_explicit(&migration->ingester->blocks->copy_err,
                           (uint32_t)(err == TIDE_ERR_CANCELED ? TIDE_OK : err),
                           memory_order_relaxed);
-    return err == TIDE_OK && again ? 0 : POLL_MS;
-}
-
-static int64_t turn(void *context)
-{
-    struct migration *migration = context;
-    int64_t wait_ms = migrate(migration);
-
-    if (wait_ms > 0 && !migration->stop)
-        wait_ms = tide_min_i64(wait_ms, tide__tiering_step(&migration->tiering));
-    return migration->stop ? POLL_MS : wait_ms;
+    return err == TIDE_OK && again && !migration->stop ? 0 : POLL_MS;
 }
 
 enum tide_err tide__migration_start(struct tide_ingester *ingester)
@@ -530,8 +562,6 @@ enum tide_err tide__migration_start(struct tide_ingester *ingester)
                                            .temp_path = migration->temp_path,
                                            .bytes_per_s = BYTES_PER_S,
                                            .stop = &migration->stop};
-    /* Tiering frees space, so its mover may use the reserve of the disk. */
-    migration->tiering = (struct tiering){.ingester = ingester, .mover = migration->mover};
     err = tide_worker_new(turn, migration, 1, &migration->worker);
     tide_worker_watch(migration->worker, "moves between stores");
     return err;
@@ -543,7 +573,6 @@ void tide__migration_stop(struct tide_ingester *ingester)
         return;
     ingester->blocks->migration->stop = true;
     tide_worker_free(ingester->blocks->migration->worker);
-    tide_map_clear(&ingester->blocks->migration->tiering.due, tide_mem_free);
     tide_cluster_map_free(ingester->blocks->migration->map);
     tide_mem_free(ingester->blocks->migration);
     ingester->blocks->migration = NULL;

@@ -160,7 +160,8 @@ static bool awaits_census(struct series_room *room, const struct room_facts *fac
     uint64_t unseen;
 
     if (second != room->admitted_second) {
-        room->admitted_before_bytes = second == room->admitted_second + 1 ? room->admitted_bytes : 0;
+        room->admitted_before_bytes =
+            second == room->admitted_second + 1 ? room->admitted_bytes : 0;
         room->admitted_bytes = 0;
         room->admitted_second = second;
     }

@@ -25,6 +25,14 @@ static bool is_reader(const struct adoption *adoption)
     return tide__stores_are_read_only(adoption->ingester);
 }
 
+static struct last_manifest known_manifest(const struct adoption *adoption)
+{
+    struct last_manifest known;
+
+    (void)tide__state_last_manifest(adoption->state, tide__store(adoption->ingester), &known);
+    return known;
+}
+
 /* ---- The range ---- */
 
 /* Cuts the history of a chain to the keys of the shard, as a split would have done. */
@@ -43,8 +51,7 @@ static enum tide_err restrict_chain(const struct adoption *adoption, struct chai
                              chain->last.shard);
     /* On the ingesters' disks, an ancestor's manifests may outlive those of the shard. */
     if ((written->first > own->first || written->last < own->last) &&
-        chain->last.shard != adoption->shard &&
-        tide__tier_is_replicated(adoption->ingester, adoption->tier))
+        chain->last.shard != adoption->shard && tide__store_is_replicated(adoption->ingester))
         return TIDE_END;
     if (written->first == own->first && written->last < own->last && is_reader(adoption))
         return tide_diag_err(diag, TIDE_ERR_CONFLICT,
@@ -73,9 +80,9 @@ static enum tide_err restrict_chain(const struct adoption *adoption, struct chai
 
 struct present_key {
     struct tide_slice key;
-    enum tier tier;
-    uint64_t version; /* 0: the shard lacks the key. */
-    bool is_newer;    /* It has changed since the last manifest. */
+    uint64_t log_index; /* That of the shard's last manifest. */
+    uint64_t version;   /* 0: the shard lacks the key. */
+    bool is_newer;      /* It has changed since the last manifest. */
 };
 
 static void find_key(void *context, const struct shard_state *state)
@@ -84,8 +91,7 @@ static void find_key(void *context, const struct shard_state *state)
     const struct kv_entry *entry = tide__kv_find(&state->kv, present->key);
 
     present->version = entry == NULL ? 0 : entry->version;
-    present->is_newer =
-        entry != NULL && entry->version >= state->manifests[present->tier].log_index;
+    present->is_newer = entry != NULL && entry->version >= present->log_index;
 }
 
 /* Writes a KV entry, or removes it if `entry` is NULL. Unless it `overwrites`, an own entry stays
@@ -95,7 +101,7 @@ static enum tide_err propose_put(const struct adoption *adoption, struct tide_sl
                                  const struct kv_entry *entry, bool overwrites)
 {
     Store__Put put = STORE__PUT__INIT;
-    struct present_key present = {.key = key, .tier = adoption->tier};
+    struct present_key present = {.key = key, .log_index = known_manifest(adoption).log_index};
 
     tide__state_read(adoption->state, find_key, &present);
     put.seen = present.version;
@@ -114,15 +120,13 @@ static enum tide_err propose_put(const struct adoption *adoption, struct tide_sl
 static enum tide_err adopt_kv(const struct adoption *adoption, const struct kv *own,
                               const struct kv *foreign, bool is_read_only)
 {
-    /* A shard goes on while the cold store is unavailable, so its own entries may be newer. */
-    const bool overwrites = adoption->tier == TIER_HOT || is_read_only;
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < foreign->count; i++) {
         const struct kv_entry *entry = foreign->list[i], *present = tide__kv_find(own, entry->key);
 
         if (present == NULL || !tide_slice_eq(present->value, entry->value))
-            err = propose_put(adoption, entry->key, entry, overwrites);
+            err = propose_put(adoption, entry->key, entry, true);
     }
     /* If the shard's last manifest had an entry that the other copy lacks, that has removed it. */
     for (size_t i = 0; err == TIDE_OK && i < own->count; i++)
@@ -135,36 +139,34 @@ static enum tide_err adopt_kv(const struct adoption *adoption, const struct kv *
 
 struct lookup {
     const struct adoption *adoption;
+    const struct catalog *listed; /* The live blocks of the manifest. */
     struct tide_diag *diag;
-    bool has_missed_cold_block;
 };
 
 /* Implements merge.exists. */
 static enum tide_err exists_in_store(void *context, struct tide_slice name, bool *exists)
 {
-    struct lookup *lookup = context;
+    const struct lookup *lookup = context;
     const struct adoption *adoption = lookup->adoption;
-    /* The objects of a reader's bucket may be replicated late. */
-    const enum tide_err err =
-        adoption->cache == NULL
-            ? tide__block_exists(adoption->ingester, name, exists, lookup->diag)
-            : tide__block_exists_cached(adoption->ingester, adoption->cache, name,
-                                        is_reader(adoption), exists, lookup->diag);
 
-    if (err == TIDE_OK && !*exists && tide__tier_of(name) == TIER_COLD)
-        lookup->has_missed_cold_block = true;
-    return err;
+    /* What a cold store has got is not lost with the disks. */
+    *exists = !is_reader(adoption) && tide_block_name_is_cold(name) &&
+              tide__catalog_has(lookup->listed, name);
+    if (*exists)
+        return TIDE_OK;
+    if (adoption->cache == NULL)
+        return tide__block_exists(adoption->ingester, name, exists, lookup->diag);
+    /* The objects of a reader's bucket may be replicated late. */
+    return tide__block_exists_cached(adoption->ingester, adoption->cache, name, is_reader(adoption),
+                                     exists, lookup->diag);
 }
 
-static void log_lost(uint32_t shard, enum tier tier, const struct tide_block_entry *entry)
+static void log_lost(uint32_t shard, const struct tide_block_entry *entry)
 {
     char from[TIDE_RFC3339_TEXT_MAX], to[TIDE_RFC3339_TEXT_MAX];
 
     TIDE_CODE_PROBE("manifest: an adoption finds a block lost");
-    tide_log(TIDE_LOG_WARN, "ingester",
-             tide__tier_of(entry->name) == TIER_HOT && tier == TIER_COLD
-                 ? "a block was lost with the disks before it had moved to the cold store"
-                 : "gave up a block that is missing or damaged",
+    tide_log(TIDE_LOG_WARN, "ingester", "gave up a block that is missing or damaged",
              "shard=%u tenant=%.*s signal=%s from=%s to=%s", shard, TIDE_SLICE_ARGS(entry->tenant),
              tide_signal_name(entry->signal), tide_rfc3339_write(entry->min_ms, 1000, 0, from),
              tide_rfc3339_write(entry->max_ms, 1000, 0, to));
@@ -187,7 +189,7 @@ static void log_adopted(const struct adoption *adoption, const struct chain *cha
              "shard=%u manifest=%llu blocks=%zu lost_blocks=%zu newest=%s", adoption->shard,
              (unsigned long long)chain->last.id.number, live->count, merge->lost.count, newest);
     for (size_t i = 0; !is_reader(adoption) && i < merge->lost.count && i < LOST_LOGGED_MAX; i++)
-        log_lost(adoption->shard, adoption->tier, tide__catalog_at(&merge->lost, i));
+        log_lost(adoption->shard, tide__catalog_at(&merge->lost, i));
     if (!is_reader(adoption) && merge->foreign == &chain->history && merge->dropped_deletions > 0)
         tide_log(TIDE_LOG_WARN, "ingester",
                  "dropped deletions that the object store does not have, or has undone; repeat "
@@ -198,7 +200,7 @@ static void log_adopted(const struct adoption *adoption, const struct chain *cha
 /* Returns whether an adoption begins a replay of the WAL archive. That of a reader goes on. */
 static bool begins_replay(const struct adoption *adoption)
 {
-    return tide__archive_tier(adoption->ingester) != TIERS &&
+    return !tide__store_is_private(adoption->ingester) &&
            (!is_reader(adoption) || atomic_load(&adoption->state->is_attaching));
 }
 
@@ -216,7 +218,8 @@ static enum tide_err propose(const struct adoption *adoption, const struct chain
 
     if (chain->last.shard == adoption->shard) /* The numbers of an ancestor are not its own. */
         adopted.id = chain->last.id;
-    tide__last_manifest_to_message(adoption->tier, &adopted, &room);
+    tide__last_manifest_to_message(&adopted, &room);
+    room.message.ends_cold_store = tide_objects_keep_ms(tide__store(adoption->ingester)) > 0;
     edit.adopted = &room.message;
     edit.uptime_ms = merge->merged.live.uptime_ms;
     edit.coverage = tide__coverage_to_message(&merge->merged.coverage,
@@ -237,31 +240,6 @@ static const struct tide_manifest_object *choose(const struct tide_manifest_list
         if (tide_manifests_find_snapshot(manifests, &manifests->list[i]) != NULL)
             return &manifests->list[i];
     return &manifests->list[manifests->count - 1];
-}
-
-/* Returns TIDE_ERR_CONFLICT if the shard has a newer manifest than the chain by now.
- *
- * The installation that a reader follows deletes the cold sources of a hot block as soon as a new
- * manifest lists that block as cold. If that happens between the reading of the older manifest and
- * the search for its sources, the reader has neither, and must begin again with the new one. */
-static enum tide_err check_still_newest(const struct adoption *adoption, const struct chain *chain,
-                                        struct tide_diag *diag)
-{
-    struct tide_objects *store = tide__tier_store(adoption->ingester, adoption->tier);
-    struct tide_manifest_list manifests = {0};
-    enum tide_err err = store == NULL ? TIDE_ERR_CONFLICT
-                                      : tide__store_manifests(adoption->ingester, store,
-                                                              adoption->shard, &manifests, diag);
-
-    if (err == TIDE_OK && manifests.count > 0) {
-        const bool is_of_ancestor = chain->last.shard != adoption->shard;
-
-        if (is_of_ancestor ||
-            tide_manifest_id_compare(choose(&manifests, true)->id, chain->last.id) > 0)
-            err = TIDE_ERR_CONFLICT;
-    }
-    tide_mem_free(manifests.list);
-    return err;
 }
 
 /* Sets *out to whether the shard's retention keeps something that that of the chain does not. */
@@ -321,12 +299,13 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
                                  struct tide_diag *diag)
 {
     struct shard_state *state = adoption->state;
-    struct lookup lookup = {.adoption = adoption, .diag = diag};
+    struct lookup lookup = {adoption, &chain->history.live, diag};
     struct history own = {.kv = {0}};
     struct merge merge = {.own = &own,
                           .foreign = &chain->history,
-                          .tier = adoption->tier,
                           .is_read_only = is_reader(adoption),
+                          .checks_all =
+                              tide__is_of_cold_store(adoption->ingester, chain->description),
                           .exists = exists_in_store,
                           .context = &lookup};
     const bool has_heads = !is_reader(adoption) && !atomic_load(&state->is_attaching);
@@ -341,8 +320,6 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
         err = tide__merge(&merge);
     if (err == TIDE_ERR_UNAVAILABLE)
         tide_diag_set(diag, "a block of the newest manifest has not arrived in the store yet");
-    if (err == TIDE_OK && merge.is_read_only && lookup.has_missed_cold_block)
-        err = check_still_newest(adoption, chain, diag);
     if (err == TIDE_OK)
         err = adopt_kv(adoption, &own.kv, &chain->history.kv, merge.is_read_only);
     if (err == TIDE_OK)
@@ -373,13 +350,12 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
 static bool knows_more_than_repair(const struct adoption *adoption, const struct chain *chain)
 {
     const History__ManifestId *repaired = chain->description->repaired;
-    struct last_manifest known[TIERS];
+    const struct last_manifest known = known_manifest(adoption);
 
-    (void)tide__state_last_manifests(adoption->state, known);
-    return repaired != NULL && !is_reader(adoption) &&
-           known[adoption->tier].origin == MANIFEST_WRITTEN &&
-           (chain->last.shard != adoption->shard ||
-            known[adoption->tier].id.number >= repaired->number);
+    if (tide__is_older_than_hot_store(adoption->ingester, chain, &known))
+        return true;
+    return repaired != NULL && !is_reader(adoption) && known.origin == MANIFEST_WRITTEN &&
+           (chain->last.shard != adoption->shard || known.id.number >= repaired->number);
 }
 
 struct repair_lookup {
@@ -400,11 +376,6 @@ static enum tide_err is_intact(void *context, struct tide_slice name, bool *out)
     struct tide_block_name text;
     enum tide_err err;
 
-    /* The repair of a cold store has not seen the blocks on the disks. */
-    if (lookup->adoption->tier == TIER_COLD && tide__tier_of(name) == TIER_HOT) {
-        *out = entry != NULL;
-        return TIDE_OK;
-    }
     if (tide__catalog_has(&lookup->repair->live, name) ||
         tide__catalog_has(&lookup->repair->marked, name))
         return tide__block_exists(ingester, name, out, lookup->diag);
@@ -427,7 +398,6 @@ static enum tide_err adopt_repair(const struct adoption *adoption, const struct 
     struct repair_lookup lookup = {adoption, &own, &chain->history, diag};
     struct merge merge = {.own = chain->last.shard == adoption->shard ? &chain->history : &nothing,
                           .foreign = &own,
-                          .tier = TIER_HOT, /* So the own history counts for all blocks. */
                           .checks_all = true,
                           .exists = is_intact,
                           .context = &lookup};
@@ -462,21 +432,17 @@ static enum tide_err check_declared(const struct adoption *adoption, const struc
 
 static bool is_known(const struct adoption *adoption, const struct tide_manifest_object *object)
 {
-    struct last_manifest known[TIERS];
-
-    (void)tide__state_last_manifests(adoption->state, known);
     return object->shard == adoption->shard &&
-           tide_manifest_id_compare(object->id, known[adoption->tier].id) <= 0;
+           tide_manifest_id_compare(object->id, known_manifest(adoption).id) <= 0;
 }
 
 enum tide_err tide__adopt(const struct adoption *adoption,
                           const struct tide_manifest_list *manifests, struct tide_diag *diag)
 {
-    struct tide_objects *store = tide__tier_store(adoption->ingester, adoption->tier);
+    struct tide_objects *store = tide__store(adoption->ingester);
     const bool is_following = is_reader(adoption) && !atomic_load(&adoption->state->is_attaching);
     /* The replicas on the ingesters' disks write under the same numbers, and have no pointers. */
-    const bool needs_whole_store =
-        !is_following && !tide__tier_is_replicated(adoption->ingester, adoption->tier);
+    const bool needs_whole_store = !is_following && !tide__store_is_replicated(adoption->ingester);
     const struct tide_manifest_object *last;
     struct chain chain = {.arena = NULL};
     enum tide_err err = TIDE_OK;
@@ -557,15 +523,13 @@ static bool is_of_later_epoch(const struct adoption *adoption,
                               const struct tide_manifest_list *manifests)
 {
     const struct tide_manifest_object *last = tide_manifests_last(manifests);
-    struct last_manifest known[TIERS];
 
-    (void)tide__state_last_manifests(adoption->state, known);
-    return last != NULL && tide_manifest_epoch(last->id) > known[adoption->tier].epoch;
+    return last != NULL && tide_manifest_epoch(last->id) > known_manifest(adoption).epoch;
 }
 
 enum tide_err tide__adopt_ancestor(const struct adoption *adoption, struct tide_diag *diag)
 {
-    struct tide_objects *store = tide__tier_store(adoption->ingester, adoption->tier);
+    struct tide_objects *store = tide__store(adoption->ingester);
     struct tide_manifest_list manifests = {0};
     enum tide_err err = store == NULL ? TIDE_END : list_nearest(adoption, store, &manifests, diag);
 
@@ -590,37 +554,29 @@ static enum tide_err begin_empty(const struct adoption *adoption)
     struct last_manifest_message room;
     enum tide_err err;
 
-    tide__last_manifest_to_message(TIER_HOT, &none, &room);
+    tide__last_manifest_to_message(&none, &room);
     edit.adopted = &room.message;
     edit.seen = tide__state_summary(adoption->state).catalog_index;
     edit.replays = begins_replay(adoption) && !is_reader(adoption);
     err = tide__history_propose(adoption->ingester, adoption->shard, TIDE__ITEM_EDIT, &edit);
     if (err == TIDE_OK)
-        tide_log(TIDE_LOG_WARN, "ingester", "no store has a manifest of the shard; it begins empty",
-                 "shard=%u", adoption->shard);
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "the store has no manifest of the shard; it begins empty", "shard=%u",
+                 adoption->shard);
     return err;
 }
 
-/* Returns TIDE_END if the tier has no manifest with the keys of the shard. */
-static enum tide_err attach_to_tier(const struct adoption *adoption, struct tide_diag *diag)
+enum tide_err tide__attach(const struct adoption *adoption, struct tide_diag *diag)
 {
-    struct tide_objects *store = tide__tier_store(adoption->ingester, adoption->tier);
+    struct tide_objects *store = tide__store(adoption->ingester);
     struct tide_manifest_list manifests = {0};
     enum tide_err err = store == NULL ? TIDE_END : list_nearest(adoption, store, &manifests, diag);
 
     if (err == TIDE_OK)
         err = manifests.count == 0 ? TIDE_END : tide__adopt(adoption, &manifests, diag);
     tide_mem_free(manifests.list);
-    return err;
-}
-
-enum tide_err tide__attach(struct adoption adoption, struct tide_diag *diag)
-{
-    enum tide_err err = TIDE_END;
-
-    for (enum tier tier = 0; err == TIDE_END && tier < TIERS; tier++) {
-        adoption.tier = tier;
-        err = attach_to_tier(&adoption, diag);
-    }
-    return err == TIDE_END ? begin_empty(&adoption) : err;
+    if (err == TIDE_END && store != NULL &&
+        tide_objects_cold(adoption->ingester->options.objects) != NULL)
+        return TIDE_ERR_CONFLICT; /* That may have a manifest, and is about to become the store. */
+    return err == TIDE_END ? begin_empty(adoption) : err;
 }

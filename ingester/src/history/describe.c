@@ -146,27 +146,26 @@ static enum tide_err check_new(struct tide_objects *store, struct tide_diag *dia
 }
 
 /* A store without an identity is claimed again at the first check. */
-static enum tide_err find_mark(struct tide_objects *hot, struct tide_store_description *out,
+static enum tide_err find_mark(struct tide_objects *store, struct tide_store_description *out,
                                struct tide_diag *diag)
 {
     const struct tide_objects_claim claim = {.identity = out->identity_seed};
     struct tide_diag why = {{0}};
-    const enum tide_err err = tide_objects_check_claim(hot, &claim, &out->store_id, &why);
+    const enum tide_err err = tide_objects_check_claim(store, &claim, &out->store_id, &why);
 
     return err == TIDE_OK || err == TIDE_ERR_NOT_FOUND ? TIDE_OK
                                                        : tide_diag_err(diag, err, "%s", why.text);
 }
 
-static enum tide_err describe_tier(struct tide_objects *store, enum tier tier,
-                                   const char *backup_title, struct tide_store_description *out,
-                                   struct tide_writer_status *writer, struct tide_diag *diag)
+enum tide_err tide_store_describe(struct tide_objects *store, const char *backup_title,
+                                  struct tide_store_description *out,
+                                  struct tide_writer_status *writer, struct tide_diag *diag)
 {
     struct tide_manifest_list manifests = {0};
     struct tide_arena *arena;
     enum tide_err err;
 
-    if (store == NULL)
-        return TIDE_END;
+    *out = (struct tide_store_description){.shard_count = 0};
     arena = tide_arena_new(0);
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -175,61 +174,19 @@ static enum tide_err describe_tier(struct tide_objects *store, enum tier tier,
     if (err == TIDE_OK) {
         err = manifests.count == 0 ? check_new(store, diag)
                                    : describe_listed(store, &manifests, arena, out, diag);
-        if (err == TIDE_OK && tier == TIER_HOT)
+        if (err == TIDE_OK)
             err = find_mark(store, out, diag);
         if (err == TIDE_OK)
             err = check_complete(store, &manifests,
-                                 tier == TIER_HOT && out->store_id == 0 &&
-                                     !tide_objects_is_remote(store),
-                                 out, diag);
+                                 out->store_id == 0 && !tide_objects_is_remote(store), out, diag);
         if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT)
             tide__advise_repair(diag);
     }
     if (err == TIDE_OK)
         err = tide_writer_status_read(store, writer, diag);
+    if (err != TIDE_OK)
+        tide_store_description_deinit(out);
     tide_mem_free(manifests.list);
     tide_arena_free(arena);
-    return err;
-}
-
-static bool note_object(void *found, const char *name, uint64_t size, int64_t modified_ms)
-{
-    (void)name, (void)size, (void)modified_ms;
-    *(bool *)found = true;
-    return false;
-}
-
-/* A shared hot store would have the WAL archive. That in the cold store would then never be
- * replayed, and would be deleted as covered. */
-static enum tide_err check_no_archive(struct tide_objects *cold, struct tide_diag *diag)
-{
-    bool has_archive = false;
-    const enum tide_err err =
-        tide_objects_list(cold, TIDE__SEGMENT_PREFIX, note_object, &has_archive, diag);
-
-    if (!has_archive)
-        return err;
-    return tide_diag_err(diag, TIDE_ERR_EXISTS,
-                         "the history and the WAL archive are in tiering.store: start without "
-                         "blocks.store, and migrate to it after the replay");
-}
-
-enum tide_err tide_store_describe(struct tide_objects *hot, bool is_hot_shared,
-                                  struct tide_objects *cold, const char *backup_title,
-                                  struct tide_store_description *out,
-                                  struct tide_writer_status *writer, struct tide_diag *diag)
-{
-    struct tide_store_description description = {.shard_count = 0};
-    enum tide_err err = describe_tier(hot, TIER_HOT, backup_title, &description, writer, diag);
-
-    if (err == TIDE_END) {
-        err = describe_tier(cold, TIER_COLD, NULL, &description, writer, diag);
-        if (err == TIDE_OK && is_hot_shared)
-            err = check_no_archive(cold, diag);
-    }
-    if (err == TIDE_OK)
-        *out = description;
-    else
-        tide_store_description_deinit(&description);
     return err;
 }

@@ -99,21 +99,19 @@ struct last_manifest tide__last_manifest_next(const struct tide_manifest_list *m
     return next;
 }
 
-struct writer_facts tide__writer_facts(const struct writer_candidate *candidate, enum tier tier,
-                                       const struct last_manifest known[TIERS],
+struct writer_facts tide__writer_facts(const struct writer_candidate *candidate,
+                                       const struct last_manifest *known,
                                        const struct tide_manifest_list *manifests)
 {
     const struct tide_manifest_object *newest = tide_manifests_last(manifests);
     struct writer_facts facts = {.candidate = *candidate,
-                                 .origin = known[tier].origin,
-                                 .own_epoch = known[tier].epoch,
-                                 .is_store_ahead = tide__store_is_ahead(manifests, &known[tier]),
+                                 .origin = known->origin,
+                                 .own_epoch = known->epoch,
+                                 .is_store_ahead = tide__store_is_ahead(manifests, known),
                                  .manifest_epoch =
                                      newest == NULL ? 0 : tide_manifest_epoch(newest->id)};
 
-    /* A cold store that was away during a takeover, or was added later, gets the same epoch. */
-    if (tier == TIER_COLD && known[TIER_HOT].origin == MANIFEST_WRITTEN)
-        facts.candidate.take_over = higher(candidate->take_over, known[TIER_HOT].epoch);
+    facts.candidate.take_over = higher(candidate->take_over, tide_manifest_epoch(known->hot_id));
     return facts;
 }
 

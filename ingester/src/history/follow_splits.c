@@ -75,10 +75,9 @@ static enum tide_err find_split(const struct tide_ingester *ingester, struct tid
     return err;
 }
 
-enum tide_err tide__follow_splits(struct tide_ingester *ingester, enum tier tier,
-                                  struct tide_diag *diag)
+enum tide_err tide__follow_splits(struct tide_ingester *ingester, struct tide_diag *diag)
 {
-    struct tide_objects *store = tide__tier_store(ingester, tier);
+    struct tide_objects *store = tide__store(ingester);
     enum tide_err err = store == NULL ? TIDE_END : TIDE_OK;
 
     while (err == TIDE_OK) {

@@ -59,25 +59,20 @@ bool tide__gc_is_delay_over(const struct gc_policy *policy, struct mark mark)
 
 /* ---- The facts. All functions are called under the lock of the state. ---- */
 
-static bool is_in_tier(const struct block *block, enum tier tier)
-{
-    return tide__tier_of(block->entry.name) == tier;
-}
-
 static bool takes_much_space_locked(const struct shard_state *state)
 {
     uint64_t bytes = 0;
 
     for (size_t i = 0; i < state->marked.count; i++)
         if (state->marked.list[i]->mark.state == MARK_FINAL)
-            bytes += tide__block_hot_bytes(&state->marked.list[i]->entry);
-    return bytes > state->blocks.hot_bytes / FINAL_PART;
+            bytes +=
+                tide_block_part(&state->marked.list[i]->entry, state->marked.list[i]->entry.bytes);
+    return bytes > state->blocks.bytes / FINAL_PART;
 }
 
 /* Returns the age from which marks yield. If space is short, these are the older half by age, so
  * that what was removed last can be restored for longest. */
-static int64_t yield_age_locked(const struct gc_run *run, const struct shard_state *state,
-                                bool lacks_space)
+static int64_t yield_age_locked(const struct shard_state *state, bool lacks_space)
 {
     int64_t oldest_ms = 0;
 
@@ -86,7 +81,7 @@ static int64_t yield_age_locked(const struct gc_run *run, const struct shard_sta
     for (size_t i = 0; i < state->marked.count; i++) {
         const struct block *block = state->marked.list[i];
 
-        if (block->mark.state == MARK_RESTORABLE && is_in_tier(block, run->tier))
+        if (block->mark.state == MARK_RESTORABLE)
             oldest_ms = tide_max_i64(
                 oldest_ms, tide_wrapping_sub(state->blocks.uptime_ms, block->mark.marked_ms));
     }
@@ -97,7 +92,7 @@ static int64_t yield_age_locked(const struct gc_run *run, const struct shard_sta
 static struct gc_policy policy_of(const struct gc_run *run)
 {
     struct tide_ingester *ingester = run->ingester;
-    struct tide_objects *store = tide__tier_store(ingester, run->tier);
+    struct tide_objects *store = tide__store(ingester);
     const bool is_peerstore = store != NULL && tide_objects_is_peerstore(store);
     /* A bucket may have readers. */
     const bool is_shared =
@@ -113,45 +108,14 @@ static struct gc_policy policy_of(const struct gc_run *run)
     return policy;
 }
 
-/* Returns whether a hot block may have data of a compacted cold one. A restorable block counts,
- * because an undelete or a takeover can make it live again. */
-static bool has_hot_successor(const struct catalog *live, const struct catalog *marked,
-                              const struct block *cold)
-{
-    const struct catalog *const lists[] = {live, marked};
-
-    if (cold->mark.reason != MARK_COMPACTED)
-        return false;
-    for (size_t i = 0; i < sizeof(lists) / sizeof(lists[0]); i++) {
-        for (size_t k = 0; k < lists[i]->count; k++) {
-            const struct block *block = lists[i]->list[k];
-            const bool counts = lists[i] == live || block->mark.state == MARK_RESTORABLE;
-
-            if (counts && block->entry.index > cold->entry.index && is_in_tier(block, TIER_HOT) &&
-                tide__blocks_overlap(&block->entry, &cold->entry)) {
-                TIDE_CODE_PROBE("gc: a cold block waits for its successor");
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
-/* The successor of a cold block may have moved while the manifest was on its way. The state then no
- * longer needs the block, but a takeover from that manifest does. */
-void tide__gc_note_published(const struct history *published, enum tier tier, bool is_hot_private,
-                             const struct catalog *marked)
+void tide__gc_note_published(const struct history *published, const struct catalog *marked)
 {
     for (size_t i = 0; i < published->marked.count; i++) {
         const struct block *listed = published->marked.list[i];
         struct block *block = tide__catalog_block(marked, listed->entry.name);
-        bool is_needed;
 
-        if (block == NULL || listed->mark.state != MARK_FINAL)
-            continue;
-        is_needed = tier == TIER_COLD && is_hot_private && is_in_tier(listed, TIER_COLD) &&
-                    has_hot_successor(&published->live, &published->marked, listed);
-        atomic_store(&block->is_published[tier], !is_needed);
+        if (block != NULL && listed->mark.state == MARK_FINAL)
+            atomic_store(&block->is_published, true);
     }
 }
 
@@ -171,8 +135,7 @@ static bool may_be_read(const struct gc_run *run, const struct gc_policy *policy
 
 /* Returns the facts about a final or deleted mark, except what other shards say. */
 static struct block_facts facts_locked(const struct gc_run *run, const struct gc_policy *policy,
-                                       const struct shard_state *state, const struct block *block,
-                                       bool is_hot_private)
+                                       const struct block *block)
 {
     struct block_facts facts = tide__block_facts(block);
 
@@ -180,12 +143,8 @@ static struct block_facts facts_locked(const struct gc_run *run, const struct gc
     facts.is_in_manifests = true;
     if (block->mark.state == MARK_DELETED) /* It has passed all checks before. */
         return facts;
-    for (enum tier tier = 0; tier < TIERS; tier++)
-        if (run->needs_manifest[tier] && !atomic_load(&block->is_published[tier]))
-            facts.is_in_manifests = false;
+    facts.is_in_manifests = !run->needs_manifest || atomic_load(&block->is_published);
     facts.may_be_read = may_be_read(run, policy, block);
-    facts.is_only_cold_copy = run->tier == TIER_COLD && is_hot_private &&
-                              has_hot_successor(&state->blocks, &state->marked, block);
     return facts;
 }
 
@@ -246,13 +205,13 @@ static void find_final(void *context, const struct shard_state *state)
     found->policy.uptime_ms = state->blocks.uptime_ms;
     /* No mark yields while that would free nothing, or while earlier ones may still free enough. */
     if (!run->has_more)
-        found->policy.yield_age_ms = yield_age_locked(run, state, found->lacks_space);
+        found->policy.yield_age_ms = yield_age_locked(state, found->lacks_space);
     for (size_t i = 0; i < state->marked.count; i++) {
         const struct block *block = state->marked.list[i];
         struct block_facts facts = tide__block_facts(block);
         struct mark mark = block->mark;
 
-        if (mark.state != MARK_RESTORABLE || !is_in_tier(block, run->tier))
+        if (mark.state != MARK_RESTORABLE)
             continue;
         facts.is_delay_over = tide__gc_is_delay_over(&found->policy, mark);
         if (found->count == tide_knobs.gc_batch_blocks ||
@@ -273,7 +232,7 @@ enum tide_err tide__gc_finalize(struct gc_run *run)
     struct shard_state *state = tide__history_led_state(run->ingester, run->shard);
     struct final_marks found = {.run = run,
                                 .policy = policy_of(run),
-                                .lacks_space = tide__tier_lacks_space(run->ingester, run->tier)};
+                                .lacks_space = tide__store_lacks_space(run->ingester)};
     enum tide_err err;
 
     if (state == NULL)
@@ -333,13 +292,6 @@ enum tide_err tide__gc_finalize_block(struct tide_ingester *ingester, uint32_t s
 
 /* ---- Deleting ---- */
 
-static bool is_in_peerstore(const struct gc_run *run)
-{
-    struct tide_objects *store = tide__tier_store(run->ingester, run->tier);
-
-    return store != NULL && tide_objects_is_peerstore(store);
-}
-
 /* Returns whether other shards may list the object of a marked block. On the ingesters' disks each
  * shard has its own hard link. */
 static bool may_be_shared(const struct block *block, bool in_peerstore)
@@ -360,26 +312,11 @@ static bool is_deleted_mark_due(const struct gc_run *run, const struct block *bl
 struct due_search {
     struct gc_run *run;
     struct gc_policy policy;
-    bool is_hot_private, in_peerstore;
+    bool has_cold_store, in_peerstore;
     struct catalog *due;
     struct block_facts *due_facts;
     enum tide_err err;
 };
-
-/* A purge promises an erasure, which late writes to the time of a block can delay without a bound.
- */
-static void warn_of_delayed_purge(const struct block *block)
-{
-    static struct tide_log_limits limits;
-    const struct tide_slice tenant = block->entry.tenant;
-
-    if (tide_log_is_due_for(&limits, tenant, DELAYED_PURGE_LOG_MS))
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "a purged cold block stays until the hot blocks that overlap it have moved to the "
-                 "cold store; late writes to its time prolong that",
-                 "tenant=%.*s block=%.*s", TIDE_SLICE_ARGS(tenant),
-                 TIDE_SLICE_ARGS(block->entry.name));
-}
 
 static void add_due(void *context, const struct shard_state *state)
 {
@@ -398,17 +335,16 @@ static void add_due(void *context, const struct shard_state *state)
         struct block_facts facts;
         bool is_due;
 
-        if (block->mark.state == MARK_RESTORABLE || !is_in_tier(block, run->tier))
+        if (block->mark.state == MARK_RESTORABLE ||
+            (search->has_cold_store && tide_block_name_is_cold(block->entry.name)))
             continue;
-        facts = facts_locked(run, &policy, state, block, search->is_hot_private);
+        facts = facts_locked(run, &policy, block);
         if (block->mark.state == MARK_DELETED) {
             is_due = is_deleted_mark_due(run, block, policy.uptime_ms);
         } else {
             is_due = tide__block_decide(&facts) == BLOCK_DELETE;
             atomic_store(&block->is_due, is_due);
-            if (facts.is_only_cold_copy && atomic_load(&block->is_purged))
-                warn_of_delayed_purge(block);
-            if (!is_due && !facts.is_only_cold_copy && block->mark.reason != MARK_SPLIT)
+            if (!is_due && block->mark.reason != MARK_SPLIT)
                 run->has_more = true;
             if (run->listing == NULL && may_be_shared(block, search->in_peerstore)) {
                 TIDE_CODE_PROBE("gc: a shared block waits for a sweep");
@@ -431,8 +367,9 @@ static enum tide_err find_due(struct gc_run *run, struct shard_state *state, str
 {
     struct due_search search = {.run = run,
                                 .policy = policy_of(run),
-                                .is_hot_private = tide__tier_is_private(run->ingester, TIER_HOT),
-                                .in_peerstore = is_in_peerstore(run),
+                                .has_cold_store =
+                                    tide_objects_cold(run->ingester->options.objects) != NULL,
+                                .in_peerstore = tide__store_is_replicated(run->ingester),
                                 .due = due,
                                 .due_facts = due_facts};
 
@@ -447,8 +384,8 @@ static enum tide_err delete_block(const struct gc_run *run, const struct catalog
 {
     const struct block *block = due->list[i];
     const struct mark deleted_mark = {MARK_DELETED, block->mark.reason, due->uptime_ms};
-    const bool in_peerstore = is_in_peerstore(run);
-    const bool leaves_peerstore = tide__tier_leaves_peerstore(run->ingester, run->tier);
+    const bool in_peerstore = tide__store_is_replicated(run->ingester);
+    const bool leaves_peerstore = tide__store_leaves_peerstore(run->ingester);
     enum link_use use = LINK_UNUSED;
     struct tide_block_name name;
     enum tide_err err;

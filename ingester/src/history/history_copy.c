@@ -88,7 +88,6 @@ static enum tide_err apply_kv(struct kv *kv, struct tide_slice bytes)
 
 struct state_diff {
     const struct history *from;
-    enum tier tier;
     struct history_changes *out;
 };
 
@@ -105,8 +104,6 @@ static void diff_state(void *context, const struct shard_state *state)
     out->catalog_index = state->blocks.last;
     out->uptime_ms = state->blocks.uptime_ms;
     out->coverage = state->archive.coverage;
-    if (diff->tier == TIER_COLD) /* Whoever attaches to that store lacks the hot blocks. */
-        out->coverage = tide__coverage_without_hot(out->coverage, &state->blocks);
     out->archive_floor = state->marked.archive_floor;
     out->last_child = tide__state_last_child(state);
     /* The first upload alone is not worth a manifest, and a shard without any needs no coverage. */
@@ -117,9 +114,9 @@ static void diff_state(void *context, const struct shard_state *state)
 }
 
 enum tide_err tide__history_diff(const struct history *from, struct shard_state *state,
-                                 enum tier tier, struct history_changes *out)
+                                 struct history_changes *out)
 {
-    tide__state_read(state, diff_state, &(struct state_diff){from, tier, out});
+    tide__state_read(state, diff_state, &(struct state_diff){from, out});
     return out->live.failed || out->marked.failed || out->kv.failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
@@ -215,7 +212,7 @@ enum tide_err tide__history_copy(struct shard_state *state, uint32_t shard, stru
     History__Manifest snapshot;
     struct coverage_message coverage;
     struct history_changes changes = {.catalog_index = 0};
-    enum tide_err err = tide__history_diff(out, state, TIER_HOT, &changes);
+    enum tide_err err = tide__history_diff(out, state, &changes);
 
     history__manifest__init(&snapshot);
     snapshot.shard = shard;

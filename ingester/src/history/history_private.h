@@ -10,51 +10,44 @@
 #include "tide/manifest/writers.h"
 #include "tide/mover/mover.h"
 #include "tide/mover/upload.h"
-
-/* Returns the tier that has a block. */
-static inline enum tier tide__tier_of(struct tide_slice name)
-{
-    return tide_block_name_is_cold(name) ? TIER_COLD : TIER_HOT;
-}
+#include "tide/object/migration.h"
 
 /* ---- stores.c ---- */
 
-/* Returns the store of a tier; NULL if there is none. */
-struct tide_objects *tide__tier_store(const struct tide_ingester *ingester, enum tier tier);
-/* Returns whether the store of a tier is the peer store, in which each replica has its own copies.
- */
-bool tide__tier_is_replicated(const struct tide_ingester *ingester, enum tier tier);
-/* Returns whether blocks are being migrated from a previous hot store. */
-bool tide__tier_is_migrating(const struct tide_ingester *ingester);
-/* Returns whether the blocks of a tier are being migrated from the peer store to another store. */
-bool tide__tier_leaves_peerstore(const struct tide_ingester *ingester, enum tier tier);
-/* Returns where this node writes the manifests of a tier: its store, or of the peer store only the
- * folder of this node. NULL if there is no store. */
-struct tide_objects *tide__tier_manifest_store(const struct tide_ingester *ingester,
-                                               enum tier tier);
-/* Returns whether a tier has a store that gets manifests. */
-bool tide__tier_has_manifests(const struct tide_ingester *ingester, enum tier tier);
-/* Returns whether the store of a tier is in the data directories. A copy of those then has its own
- * copy of the store. */
-bool tide__tier_is_private(const struct tide_ingester *ingester, enum tier tier);
+/* Returns the store; NULL if there is none. */
+struct tide_objects *tide__store(const struct tide_ingester *ingester);
+/* Returns whether it is the peer store, in which each replica has its own copies. */
+bool tide__store_is_replicated(const struct tide_ingester *ingester);
+/* Returns whether blocks are being migrated from a previous store. */
+bool tide__store_is_migrating(const struct tide_ingester *ingester);
+/* Returns whether they are being migrated to tiering.store. That gets no manifest until it has all
+ * blocks. A new installation goes by the earlier ones meanwhile, so nothing is deleted. */
+bool tide__store_awaits_blocks(const struct tide_ingester *ingester);
+/* Returns whether they are being migrated from the peer store. */
+bool tide__store_leaves_peerstore(const struct tide_ingester *ingester);
+/* Returns where this node writes manifests: the store, or of the peer store only the folder of this
+ * node. NULL if there is no store. */
+struct tide_objects *tide__manifest_store(const struct tide_ingester *ingester);
+bool tide__store_has_manifests(const struct tide_ingester *ingester);
+/* Returns whether the store is in the data directories, or there is none. A copy of those then has
+ * its own copy of the store, and there is no WAL archive. */
+bool tide__store_is_private(const struct tide_ingester *ingester);
+/* Returns whether a store is in the data directories, or is NULL. */
+bool tide__objects_are_private(const struct tide_ingester *ingester, struct tide_objects *store);
 /* Lists the manifests of a shard that this process may adopt: see tide_manifests_list_chosen(). */
 TIDE_CHECK_RESULT enum tide_err tide__store_manifests(const struct tide_ingester *ingester,
                                                       struct tide_objects *store, uint32_t shard,
                                                       struct tide_manifest_list *out,
                                                       struct tide_diag *diag);
-/* Returns the first tier whose store another installation can reach. */
-enum tier tide__shared_tier(const struct tide_ingester *ingester);
-/* Returns that tier, which has the WAL archive, or TIERS if all stores are private. */
-enum tier tide__archive_tier(const struct tide_ingester *ingester);
 /* Returns the store from which the WAL archive is replayed, or NULL. Segments are not migrated, so
- * during a migration it is the one that had the archive before. */
+ * during a migration it is the previous one, unless that is private. */
 struct tide_objects *tide__replay_store(const struct tide_ingester *ingester);
 /* The names of its segments begin so. */
 #define TIDE__SEGMENT_PREFIX "store/wal/"
-/* Returns whether the store of a tier is a bucket, and so on no disk of this installation. */
-bool tide__tier_is_bucket(const struct tide_ingester *ingester, enum tier tier);
-/* Returns whether the store of a tier is on a local disk that is running out of space. */
-bool tide__tier_lacks_space(const struct tide_ingester *ingester, enum tier tier);
+/* Returns whether the store is a bucket, and so on no disk of this installation. */
+bool tide__store_is_bucket(const struct tide_ingester *ingester);
+/* Returns whether the store is on a local disk that is running out of space. */
+bool tide__store_lacks_space(const struct tide_ingester *ingester);
 /* What a store has said about blocks. An edit of a catalog is refused after any flush, so a try
  * that asked for thousands of blocks again would never win. Zeroed, it is empty. */
 struct existence_cache {
@@ -75,19 +68,15 @@ TIDE_CHECK_RESULT enum tide_err tide__block_exists(const struct tide_ingester *i
 
 /* ---- object_store_ownership.c ---- */
 
-/* The cold store needs no random mark, because the catalogs show whether one was used before. */
-#define TIDE__COLD_STORE_ID 0xc01du
-
-/* Checks that the store of a tier is ours and the one that was used before. A store that was never
- * used becomes ours; for the cold store, the leader of shard 0 does that. Errors with diag:
- * TIDE_ERR_EXISTS, it belongs to another Tidemark or has backups; TIDE_ERR_IO, it is another store
- * than before; TIDE_ERR_NOT_LEADER, that leader may not have claimed it yet; those of the store. */
+/* Checks that the store is ours and the one that was used before. A store that was never used
+ * becomes ours. Errors with diag: TIDE_ERR_EXISTS, it belongs to another Tidemark or has backups;
+ * TIDE_ERR_IO, it is another store than before; those of the store. */
 TIDE_CHECK_RESULT enum tide_err tide__ownership_check(struct tide_ingester *ingester,
-                                                      enum tier tier, struct tide_diag *diag);
+                                                      struct tide_diag *diag);
 /* Writes the identity of a checked store again, so that no lifecycle rule expires it. Errors with
  * diag: those of the store. */
 TIDE_CHECK_RESULT enum tide_err tide__ownership_renew(struct tide_ingester *ingester,
-                                                      enum tier tier, struct tide_diag *diag);
+                                                      struct tide_diag *diag);
 
 /* ---- history_copy.c ---- */
 
@@ -113,10 +102,10 @@ struct history_changes {
 void tide__history_changes_deinit(struct history_changes *changes);
 bool tide__history_changes_are_empty(const struct history_changes *changes);
 
-/* Gets what has changed in a state since `from`, for a manifest in a tier. Errors:
+/* Gets what has changed in a state since `from`. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__history_diff(const struct history *from,
-                                                   struct shard_state *state, enum tier tier,
+                                                   struct shard_state *state,
                                                    struct history_changes *out);
 /* Gets the changes that turn an empty history into this one. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__history_as_changes(const struct history *history,
@@ -242,7 +231,6 @@ TIDE_CHECK_RESULT enum tide_err tide__undelete_drop_detached(const struct histor
 /* Makes the history in a store that of a shard, with the blocks that only the shard knows. */
 struct merge {
     const struct history *own, *foreign;
-    enum tier tier;     /* The store that has the foreign manifest. */
     bool is_read_only;  /* The shard only follows the manifests, and has no blocks of its own. */
     bool keeps_expired; /* Its retention keeps more than that of the manifest. */
     bool checks_all;    /* Any block of the manifest may be lost, as in a repair. */
@@ -306,10 +294,10 @@ struct writer_facts {
     uint32_t manifest_epoch;    /* The shard's newest manifest in the store has this epoch. */
     bool is_other_shard_fenced; /* A replica on this node is. */
 };
-/* Returns the facts that follow from a shard's last manifests, and from a listing of its manifests
- * in one tier. The listing and the candidate must have been read before the state of the shard. */
-struct writer_facts tide__writer_facts(const struct writer_candidate *candidate, enum tier tier,
-                                       const struct last_manifest known[TIERS],
+/* Returns the facts that follow from a shard's last manifest, and from a listing of its manifests.
+ * The listing and the candidate must have been read before the state of the shard. */
+struct writer_facts tide__writer_facts(const struct writer_candidate *candidate,
+                                       const struct last_manifest *known,
                                        const struct tide_manifest_list *manifests);
 
 /* After any action but WRITER_STOP, the leader gathers the facts again. */
@@ -360,14 +348,13 @@ enum replicas_verdict {
 /* Compares all replicas on this node with a store, whether they lead or not. May wait for some
  * seconds. Errors with diag: those of the store. */
 TIDE_CHECK_RESULT enum tide_err tide__replicas_compare(struct tide_ingester *ingester,
-                                                       enum tier tier, struct tide_objects *store,
+                                                       struct tide_objects *store,
                                                        enum replicas_verdict *out,
                                                        struct tide_diag *diag);
 
-/* The last such comparison with the store of a tier. Threads: any. */
+/* The last such comparison with the store. Threads: any. */
 struct replicas_check {
     struct tide_ingester *ingester;
-    enum tier tier;
     _Atomic uint32_t version; /* It rises when all shards have to decide again. */
 
     /* Level 0, after that of a manifest_writer. Guards the rest. */
@@ -389,7 +376,6 @@ struct adoption {
     struct tide_ingester *ingester;
     uint32_t shard;
     struct shard_state *state; /* This is the state of the shard, whose leadership is confirmed. */
-    enum tier tier;
     struct existence_cache *cache; /* Lasts from one try to the next. NULL: there is none. */
 };
 /* Makes the shard adopt the newest of its listed manifests, of which there is at least one. Returns
@@ -406,16 +392,17 @@ TIDE_CHECK_RESULT enum tide_err tide__adopt(const struct adoption *adoption,
 TIDE_CHECK_RESULT enum tide_err tide__adopt_ancestor(const struct adoption *adoption,
                                                      struct tide_diag *diag);
 /* Makes an attaching shard adopt the first manifest that has its keys: its own or that of an
- * ancestor, in the hot or in the cold store. Without any it begins empty. adoption.tier is ignored.
+ * ancestor. Without any it begins empty.
  * Errors with diag: those of tide__adopt(). */
-TIDE_CHECK_RESULT enum tide_err tide__attach(struct adoption adoption, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__attach(const struct adoption *adoption,
+                                             struct tide_diag *diag);
 
 /* ---- follow_splits.c ---- */
 
-/* Has a reader repeat the splits in the store of a tier. Errors with diag: TIDE_ERR_CONFLICT, one
+/* Has a reader repeat the splits in the store. Errors with diag: TIDE_ERR_CONFLICT, one
  * is under way; TIDE_ERR_EXISTS, the store has other shards; those of tide__standalone_split() and
  * of the store. Threads: one at a time. */
-TIDE_CHECK_RESULT enum tide_err tide__follow_splits(struct tide_ingester *ingester, enum tier tier,
+TIDE_CHECK_RESULT enum tide_err tide__follow_splits(struct tide_ingester *ingester,
                                                     struct tide_diag *diag);
 
 /* ---- replica_manifests.c ---- */
@@ -436,11 +423,10 @@ void tide__replica_manifests_sweep(struct tide_ingester *ingester, const _Atomic
 
 /* ---- writer.c ---- */
 
-/* What this process knows about the manifests of one shard in one tier. */
+/* What this process knows about the manifests of one shard. */
 struct manifest_writer {
     struct tide_ingester *ingester;
     uint32_t shard;
-    enum tier tier;
 
     /* Other threads read these without the lock. */
     _Atomic int role;             /* enum writer_role */
@@ -465,14 +451,12 @@ struct manifest_writer {
     struct existence_cache existence; /* For the next try of an adoption that has failed. */
 };
 
-/* A shard that this node leads, and that may write to the store of a tier. */
+/* A shard that this node leads, and that may write to the store. */
 struct new_writer {
     struct tide_ingester *ingester;
     uint32_t shard;
     struct shard_state *state;
-    enum tier tier;
     uint32_t epoch;
-    int64_t manifest_ms; /* When the store has got its newest manifest. 0: there is none. */
 };
 /* Is called before such a shard counts as the writer, and again at each of its steps. An error
  * ends the step. */
@@ -481,7 +465,6 @@ typedef enum tide_err (*writer_preparation)(const struct new_writer *writer,
 
 struct writer_step {
     writer_preparation prepare;
-    bool may_adopt; /* False: a foreign manifest says nothing that the hot store has not said. */
     bool is_other_shard_fenced; /* See struct writer_facts. */
 };
 /* Compares the shard with the store, and sets the role. An active writer then writes a manifest if
@@ -494,7 +477,7 @@ TIDE_CHECK_RESULT enum tide_err tide__writer_step(struct manifest_writer *writer
 /* Sets diag to why a writer is fenced, and to what an operator can do. Returns TIDE_ERR_FENCED. */
 enum tide_err tide__writer_explain(const struct manifest_writer *writer, struct tide_diag *diag);
 /* Writes the manifests of a follower into the folder of this node, up to the last number in the
- * Raft log. The tier is replicated. The caller holds the writer's lock. Errors with diag: those of
+ * Raft log. The store is replicated. The caller holds the writer's lock. Errors with diag: those of
  * files and of tide__replica_manifests_check_owner(). */
 TIDE_CHECK_RESULT enum tide_err tide__writer_follow(struct manifest_writer *writer,
                                                     struct tide_diag *diag);
@@ -530,10 +513,9 @@ struct block_facts {
     bool is_requested;  /* An operator has asked for the deletion of an unlisted object. */
 
     /* What may still hold back a block that its shard does not need. */
-    bool is_writer;         /* The store has just confirmed that the shard is its writer. */
-    bool is_in_manifests;   /* Each manifest that an attach could use has it as a final mark. */
-    bool may_be_read;       /* A query that began before its mark may still be running. */
-    bool is_only_cold_copy; /* It is cold, and its successor is still on the ingesters' disks. */
+    bool is_writer;              /* The store has just confirmed that the shard is its writer. */
+    bool is_in_manifests;        /* The newest manifest has it as a final mark. */
+    bool may_be_read;            /* A query that began before its mark may still be running. */
     bool is_used_by_other_shard; /* After a split, another shard needs the object, or may. */
 };
 enum block_action { BLOCK_KEEP, BLOCK_COPY, BLOCK_FINALIZE, BLOCK_DELETE };
@@ -560,7 +542,7 @@ struct block_record {
 void tide__block_lookup(struct tide_ingester *ingester, uint32_t shard, const char *name,
                         struct block_record *out);
 typedef void (*tide__block_sink)(void *context, const struct block *block);
-/* Gives sink each block that the hot store has to have. The sink runs under state->lock. */
+/* Gives sink each block that the store has to have. The sink runs under state->lock. */
 void tide__blocks_list_wanted(struct shard_state *state, tide__block_sink sink, void *context);
 
 /* ---- gc_links.c ---- */
@@ -582,7 +564,7 @@ enum link_use tide__links_find(struct links *links, uint32_t shard, uint32_t rou
 
 /* ---- gc.c ---- */
 
-/* What decides about the marks of one shard in one tier. */
+/* What decides about the marks of one shard. */
 struct gc_policy {
     int64_t uptime_ms;
     int64_t deletion_delay_ms;
@@ -611,8 +593,7 @@ bool tide__listing_has(const struct store_listing *listing, struct tide_slice na
 struct gc_run {
     struct tide_ingester *ingester;
     uint32_t shard;
-    enum tier tier;
-    bool needs_manifest[TIERS]; /* A mark must be in this tier's manifest before it is due. */
+    bool needs_manifest;                 /* A mark must be in a manifest before it is due. */
     const struct store_listing *listing; /* NULL unless this is a sweep. */
     bool may_delete;                     /* The shard is the writer of the store. */
 
@@ -629,24 +610,17 @@ TIDE_CHECK_RESULT enum tide_err tide__gc_finalize_block(struct tide_ingester *in
 /* Deletes the objects of the final marks that are due, and drops these marks. Errors with diag:
  * those of the store and of tide__history_propose(). */
 TIDE_CHECK_RESULT enum tide_err tide__gc_delete(struct gc_run *run, struct tide_diag *diag);
-/* Returns whether the final marks of a shard take much space in the hot store. */
+/* Returns whether the final marks of a shard take much space. */
 bool tide__gc_is_urgent(struct shard_state *state);
-/* Sets is_published in those of a state's marked blocks that the newest manifest of a tier has
- * given up. is_hot_private: the hot store is lost with the disks. Under state->lock. */
-void tide__gc_note_published(const struct history *published, enum tier tier, bool is_hot_private,
-                             const struct catalog *marked);
+/* Sets is_published in those of a state's marked blocks that the newest manifest has given up.
+ * Under state->lock. */
+void tide__gc_note_published(const struct history *published, const struct catalog *marked);
 
 /* ---- sweep.c ---- */
 
 /* Compares a store with the catalogs of the shards that this node leads. */
 struct sweep {
     struct tide_ingester *ingester;
-    enum tier tier;
-    /* It is called each second of the listing, which takes minutes if the store has weeks of the
-     * WAL archive. */
-    void (*meanwhile)(void *context);
-    void *context;
-    int64_t meanwhile_ms; /* When that is due, by tide_clock_mono_ms(). */
     struct store_listing listing;
     struct tide_buf unlisted; /* Old objects that their shard lacked. A NUL follows each name. */
     uint64_t missing, unreferenced; /* Counted by tide__sweep_shard(). */
@@ -666,59 +640,56 @@ void tide__sweep_end(struct sweep *sweep);
 
 struct store_health {
     enum tide_err err;       /* Why the object store cannot be used, or TIDE_OK. */
-    uint64_t blocks_missing; /* The stores lack so many blocks of shards that this node leads. */
+    uint64_t blocks_missing; /* The store lacks so many blocks of shards that this node leads. */
 };
-/* Returns what the workers have found last. Threads: any. */
+/* Returns what the worker has found last. Threads: any. */
 struct store_health tide__history_health(const struct tide_ingester *ingester);
 
-/* Makes a worker for each tier; does nothing without an object store. Errors: TIDE_ERR_NO_MEMORY.
+/* Makes the worker; does nothing without an object store. Errors: TIDE_ERR_NO_MEMORY.
  */
 TIDE_CHECK_RESULT enum tide_err tide__history_new(struct tide_ingester *ingester,
                                                   writer_preparation prepare);
-/* Starts their threads. The shards must be open, and the flusher must have made its folder. */
+/* Starts its thread. The shards must be open, and the flusher must have made its folder. */
 TIDE_CHECK_RESULT enum tide_err tide__history_start(struct tide_ingester *ingester);
-/* Stops the threads. The functions below can still be called. */
+/* Stops the thread. The functions below can still be called. */
 void tide__history_stop(struct tide_ingester *ingester);
 void tide__history_free(struct tide_ingester *ingester);
 
 /* Checks a store with tide__ownership_check(), and logs when flushes pause and resume. Whoever adds
  * blocks calls this, so that manifests follow at once even if the last check has failed. */
 TIDE_CHECK_RESULT enum tide_err tide__history_check_store(struct tide_ingester *ingester,
-                                                          enum tier tier, struct tide_diag *diag);
-/* Checks that a shard may add blocks to a tier. The first call of a leader compares the shard with
+                                                          struct tide_diag *diag);
+/* Checks that a shard may add blocks. The first call of a leader compares the shard with
  * the store. Errors with diag: TIDE_ERR_FENCED, it is fenced;
  * TIDE_ERR_FORBIDDEN, the store is read-only; those of tide__writer_step(). */
 TIDE_CHECK_RESULT enum tide_err tide__history_check_writer(struct tide_ingester *ingester,
-                                                           enum tier tier, uint32_t shard,
-                                                           struct tide_diag *diag);
-/* Checks that a shard has been compared with the hot store, so that it lacks none of its blocks.
- * For TIER_COLD, also with the cold store if it may adopt from that. Errors with diag:
- * TIDE_ERR_FENCED, it is fenced; those of tide__writer_step() and tide__ownership_check(). */
+                                                           uint32_t shard, struct tide_diag *diag);
+/* Checks that a shard has been compared with the store, so that it lacks none of its blocks. Errors
+ * with diag: TIDE_ERR_FENCED, it is fenced; those of tide__writer_step(). */
 TIDE_CHECK_RESULT enum tide_err tide__history_check_current(struct tide_ingester *ingester,
-                                                            enum tier tier, uint32_t shard,
-                                                            struct tide_diag *diag);
-/* Returns the role of a shard that this node leads in a tier, as far as it is known. */
-enum writer_role tide__history_role(struct tide_ingester *ingester, enum tier tier, uint32_t shard);
+                                                            uint32_t shard, struct tide_diag *diag);
+/* Returns the role of a shard that this node leads, as far as it is known. */
+enum writer_role tide__history_role(struct tide_ingester *ingester, uint32_t shard);
 /* Returns whether this node has stored a manifest of a shard from after its last split, if any. */
-bool tide__history_has_split(struct tide_ingester *ingester, enum tier tier, uint32_t shard,
+bool tide__history_has_split(struct tide_ingester *ingester, uint32_t shard,
                              const struct shard_state *state);
-/* Returns whether the manifests in a tier have all changes of a shard that this node leads. */
-bool tide__history_is_published(struct tide_ingester *ingester, enum tier tier, uint32_t shard);
-/* Returns whether a shard may not add blocks to the hot store, as far as that is known. */
+/* Returns whether the manifests have all changes of a shard that this node leads. */
+bool tide__history_is_published(struct tide_ingester *ingester, uint32_t shard);
+/* Returns whether a shard may not add blocks, as far as that is known. */
 bool tide__history_is_blocked(struct tide_ingester *ingester, uint32_t shard);
 /* Returns whether a shard refuses writes, and has found the store released. */
 bool tide__history_is_handed_over(struct tide_ingester *ingester, uint32_t shard);
-/* Writes the manifest of a shard in a tier now, and deletes what is due. Errors with diag:
+/* Writes the manifest of a shard now, and deletes what is due. Errors with diag:
  * those of tide__history_check_writer(). */
-TIDE_CHECK_RESULT enum tide_err tide__history_sync(struct tide_ingester *ingester, enum tier tier,
-                                                   uint32_t shard, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__history_sync(struct tide_ingester *ingester, uint32_t shard,
+                                                   struct tide_diag *diag);
 /* Waits a few seconds at most until the present state of a shard is in a manifest. Errors with
  * diag: TIDE_ERR_FENCED, it will never be, because the shard is fenced. */
 TIDE_CHECK_RESULT enum tide_err tide__history_await(struct tide_ingester *ingester, uint32_t shard,
                                                     struct tide_diag *diag);
 /* Has the earlier manifests of a shard deleted without the deletion delay. */
 void tide__history_purge_manifests(struct tide_ingester *ingester, uint32_t shard);
-/* Makes the workers sweep their stores soon. */
+/* Makes the worker sweep the store soon. */
 void tide__history_sweep_soon(struct tide_ingester *ingester);
 
 /* ---- requests.c: what operators ask of a shard that this node leads ---- */
@@ -734,11 +705,6 @@ struct undelete_result {
 TIDE_CHECK_RESULT enum tide_err tide__undelete(struct tide_ingester *ingester, uint32_t shard,
                                                const struct undelete *request,
                                                struct undelete_result *out, struct tide_diag *diag);
-/* Replaces a lost block of the local disks by the cold blocks that it was compacted from, which
- * would be deleted without it. Sets *count to their number; if that is 0, nothing has changed. */
-TIDE_CHECK_RESULT enum tide_err
-tide__replace_by_cold_sources(struct tide_ingester *ingester, uint32_t shard,
-                              struct tide_slice lost, uint64_t *count, struct tide_diag *diag);
 /* Has the marked blocks of a tenant deleted now; an empty tenant stands for all. Sets blocks and
  * bytes of the result to those that were restorable. */
 TIDE_CHECK_RESULT enum tide_err tide__purge(struct tide_ingester *ingester, uint32_t shard,
@@ -748,5 +714,19 @@ TIDE_CHECK_RESULT enum tide_err tide__purge(struct tide_ingester *ingester, uint
 TIDE_CHECK_RESULT enum tide_err tide__remove_unreferenced(struct tide_ingester *ingester,
                                                           uint32_t shard, const char *name,
                                                           struct tide_diag *diag);
+
+/* ---- legacy/cold_store.c ---- */
+
+/* Does what tide__state_last_manifest() does, with a listing of the shard. That shows if only the
+ * key of the store has changed to tiering.store. */
+uint64_t tide__known_manifest(struct shard_state *state, struct tide_objects *store,
+                              const struct tide_manifest_list *manifests,
+                              struct last_manifest *out);
+/* Returns whether a manifest may list blocks that were only on the disks of its writer. */
+bool tide__is_of_cold_store(const struct tide_ingester *ingester,
+                            const History__Description *description);
+/* Returns whether the chain is such a one, and the shard has since taken over the hot store. */
+bool tide__is_older_than_hot_store(const struct tide_ingester *ingester, const struct chain *chain,
+                                   const struct last_manifest *known);
 
 #endif

@@ -1,15 +1,15 @@
 /* The life of a block: one function decides whether a copy of it is made, kept or deleted.
  *
  * A block is an immutable file, of which there may be several copies: on the disks of its replicas,
- * on a disk that its shard has left, in the previous and the new store of a migration, in the hot
- * and the cold store. Each worker looks at one such place. It gathers facts about the copy there,
+ * on a disk that its shard has left, in the previous and the new store of a migration. Each
+ * worker looks at one such place. It gathers facts about the copy there,
  * asks tide__block_decide(), and obeys. The answer follows from two questions.
  *
  * 1. Is the block needed? Only the Raft log of its shard can say so:
  *
  *      upload ──▶ LIVE ──▶ RESTORABLE ──▶ FINAL
  *         │        │ ▲─────────┘ undelete   ▲
- *         ▼        └────────────────────────┘ compacted, moved or split
+ *         ▼        └────────────────────────┘ compacted or split
  *      ABANDONED
  *
  *    A live or restorable block is needed. A final or abandoned one will never be needed again. Of
@@ -22,12 +22,12 @@
  * no home ever loses a needed block, and no other place loses the last copy of one.
  *
  *   worker               place                            is it a home?
- *   garbage collection   the store of a tier              yes
+ *   garbage collection   the store                        yes
  *   repair               this node's disk                 yes
  *   handoff              this node's disk                 no: the shard has moved away
  *   migration            the new store                    yes
  *   migration cleanup    this node's disk                 retired: the cluster uses another store
- *   tiering              the cold store                   once the block is old enough */
+ */
 #include "history_private.h"
 
 #include "tide/base/assert.h"
@@ -59,7 +59,7 @@ static bool is_garbage(const struct block_facts *facts)
     /* No manifest has ever listed an abandoned block, and no query has read it. */
     if (facts->status == BLOCK_ABANDONED)
         return true;
-    return facts->is_in_manifests && !facts->may_be_read && !facts->is_only_cold_copy;
+    return facts->is_in_manifests && !facts->may_be_read;
 }
 
 static enum block_action decide(const struct block_facts *facts)
@@ -158,33 +158,36 @@ bool tide__block_is_wanted(struct block_facts facts)
     return tide__block_decide(&facts) == BLOCK_COPY;
 }
 
-static void list_wanted(const struct catalog *list, tide__block_sink sink, void *context)
+struct wanted_listing {
+    tide__block_sink sink;
+    void *context;
+    bool has_cold_store;
+};
+
+static void list_wanted(const struct catalog *list, const struct wanted_listing *listing)
 {
     for (size_t i = 0; i < list->count; i++) {
         const struct block *block = list->list[i];
 
-        if (tide__tier_of(block->entry.name) == TIER_HOT &&
+        if (!(listing->has_cold_store && tide_block_name_is_cold(block->entry.name)) &&
             tide__block_is_wanted(tide__block_facts(block)))
-            sink(context, block);
+            listing->sink(listing->context, block);
     }
 }
 
-struct wanted_listing {
-    tide__block_sink sink;
-    void *context;
-};
-
-static void list_all_wanted(void *context, const struct shard_state *state)
+static void list_all_wanted(void *listing, const struct shard_state *state)
 {
-    struct wanted_listing *listing = context;
-
-    list_wanted(&state->blocks, listing->sink, listing->context);
-    list_wanted(&state->marked, listing->sink, listing->context);
+    list_wanted(&state->blocks, listing);
+    list_wanted(&state->marked, listing);
 }
 
 void tide__blocks_list_wanted(struct shard_state *state, tide__block_sink sink, void *context)
 {
-    tide__state_read(state, list_all_wanted, &(struct wanted_listing){sink, context});
+    struct tide_objects *objects = state->ingester->options.objects;
+    const bool has_cold_store = objects != NULL && tide_objects_cold(objects) != NULL;
+
+    tide__state_read(state, list_all_wanted,
+                     &(struct wanted_listing){sink, context, has_cold_store});
 }
 
 /* ---- Deleting ---- */

@@ -7,8 +7,8 @@
  *    data. Their objects tell: one that still exists stays. It gets an index after all of the
  *    manifest, so that no deletion of the other copy applies to it. Having data twice costs only
  *    space, because readers drop duplicates.
- * 2. A manifest in the cold store also lists hot blocks, which were on the disks of the other copy.
- *    They may be gone. If they were made from blocks that still exist, those come back.
+ * 2. In a repair, blocks of the manifest may be lost. If they were made from blocks that still
+ *    exist, those come back.
  * 3. What the shorter retention of the other copy has marked comes back. */
 #include "history_private.h"
 
@@ -23,12 +23,6 @@ void tide__merge_deinit(struct merge *merge)
     tide__history_deinit(&merge->merged);
     tide__catalog_deinit(&merge->added);
     tide__catalog_deinit(&merge->lost);
-}
-
-/* Returns whether a block is on the disks of one copy, so that the other has no say about it. */
-static bool is_private(const struct merge *merge, const struct tide_block_entry *entry)
-{
-    return merge->tier == TIER_COLD && tide__tier_of(entry->name) == TIER_HOT;
 }
 
 static bool is_downsampled(const struct tide_block_entry *entry)
@@ -64,22 +58,19 @@ static uint64_t shifted(struct merge *merge, uint64_t index)
 
 static enum tide_err take_live(struct merge *merge, const struct tide_block_entry *entry)
 {
-    const bool is_known = tide__catalog_has(&merge->own->live, entry->name);
-    const bool may_be_lost = merge->checks_all || is_private(merge, entry);
+    /* A reader keeps its last state until the next one is complete. An attach has none. */
+    const bool may_lack = merge->checks_all || (merge->is_read_only && merge->own->live.count > 0);
     bool exists = true;
     enum tide_err err = TIDE_OK;
 
-    if (is_private(merge, entry) &&
-        (is_known || tide__catalog_has(&merge->own->marked, entry->name)))
-        return TIDE_OK;
-    /* A reader keeps its last state until the next one is complete. An attach has none. */
-    if (!is_known && (may_be_lost || (merge->is_read_only && merge->own->live.count > 0)))
+    if (may_lack && !tide__catalog_has(&merge->own->live, entry->name))
         err = merge->exists(merge->context, entry->name, &exists);
     if (err != TIDE_OK)
         return err;
     if (exists)
         return tide__catalog_put(&merge->merged.live, entry, no_mark);
-    return may_be_lost ? tide__catalog_put(&merge->lost, entry, no_mark) : TIDE_ERR_UNAVAILABLE;
+    return merge->checks_all ? tide__catalog_put(&merge->lost, entry, no_mark)
+                             : TIDE_ERR_UNAVAILABLE;
 }
 
 /* Returns whether a marked block may have data that is lost otherwise. A downsampled block whose
@@ -111,11 +102,9 @@ static enum tide_err take_marked(struct merge *merge, const struct block *block)
     bool comes_back = false;
     enum tide_err err = TIDE_OK;
 
-    if (is_private(merge, &block->entry) || block->mark.state == MARK_DELETED ||
-        is_merged(merge, block->entry.name))
+    if (block->mark.state == MARK_DELETED || is_merged(merge, block->entry.name))
         return TIDE_OK;
-    if ((reason == MARK_COMPACTED || reason == MARK_ERASED ||
-         (reason == MARK_MOVED && merge->checks_all)) &&
+    if ((reason == MARK_COMPACTED || reason == MARK_ERASED || reason == MARK_MOVED) &&
         replaces_lost(merge, &block->entry)) {
         TIDE_CODE_PROBE("manifest: a marked block may replace a lost one");
         err = merge->exists(merge->context, block->entry.name, &comes_back);
@@ -136,21 +125,9 @@ static bool collides(const struct merge *merge, const struct tide_block_entry *e
 {
     const struct catalog *foreign = &merge->foreign->live;
 
-    if (entry->index % 2 == 0 || is_private(merge, entry))
+    if (entry->index % 2 == 0)
         return false;
     return tide__catalog_use_index(foreign, entry->tenant, entry->name, entry->index);
-}
-
-/* Returns whether the merged catalog has the file of an own block under another name. Each copy of
- * the shard gives a block a name of its own when it moves the block to the cold store. */
-static bool has_twin(const struct merge *merge, struct tide_slice name,
-                     const struct tide_map *moved)
-{
-    struct tide_block_name room;
-    const struct tide_slice hot_name = tide_block_name_hot(name, &room);
-
-    return tide_map_get(moved, hot_name) != NULL ||
-           (merge->tier == TIER_HOT && tide__catalog_has(&merge->merged.live, hot_name));
 }
 
 /* Returns the highest index of which it is certain that both copies have had the same past up to
@@ -168,30 +145,21 @@ static uint64_t common_index(const struct merge *merge)
     return index;
 }
 
-static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entry, uint64_t common,
-                               const struct tide_map *moved)
+static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entry, uint64_t common)
 {
-    const struct mark moved_mark = {MARK_FINAL, MARK_MOVED, merge->foreign->live.uptime_ms};
     const struct mark surplus_mark = {MARK_FINAL, MARK_COMPACTED, merge->foreign->live.uptime_ms};
     const struct tide_block_entry own = entry;
     const bool is_listed = tide__catalog_has(&merge->foreign->live, entry.name);
     bool exists = true;
     enum tide_err err = TIDE_OK;
 
-    if (is_merged(merge, entry.name))
+    /* The object of a shared block says nothing: another shard may be what keeps it. */
+    if (is_merged(merge, entry.name) || merge->is_read_only ||
+        (tide__block_is_shared(&entry) && !merge->checks_all))
         return TIDE_OK;
-    if (!is_private(merge, &entry)) {
-        /* The object of a shared block says nothing: another shard may be what keeps it. */
-        if (merge->is_read_only || (tide__block_is_shared(&entry) && !merge->checks_all))
-            return TIDE_OK;
-        err = merge->exists(merge->context, entry.name, &exists);
-    }
+    err = merge->exists(merge->context, entry.name, &exists);
     if (err != TIDE_OK || !exists)
         return err;
-    if (has_twin(merge, entry.name, moved)) {
-        TIDE_CODE_PROBE("manifest: an own block has moved in the other copy");
-        return tide__catalog_put(&merge->merged.marked, &entry, moved_mark);
-    }
     if ((!is_listed && entry.index > common) || collides(merge, &entry)) {
         TIDE_CODE_PROBE("manifest: an own block gets a later index");
         entry.index = shifted(merge, entry.index);
@@ -211,8 +179,7 @@ static enum tide_err keep_marked(struct merge *merge, const struct block *block)
 
     if (is_merged(merge, block->entry.name) || merge->is_read_only)
         return TIDE_OK;
-    if (!is_private(merge, &block->entry))
-        err = merge->exists(merge->context, block->entry.name, &exists);
+    err = merge->exists(merge->context, block->entry.name, &exists);
     if (err != TIDE_OK || !exists)
         return err;
     /* The shard takes over the uptime of the manifest, and the mark keeps its age. */
@@ -220,26 +187,10 @@ static enum tide_err keep_marked(struct merge *merge, const struct block *block)
     return tide__catalog_put(&merge->merged.marked, &block->entry, mark);
 }
 
-/* Collects the names that the merged cold blocks had in the hot store. */
-static enum tide_err find_moved(const struct merge *merge, struct tide_map *out)
-{
-    for (size_t i = 0; i < merge->merged.live.count; i++) {
-        const struct tide_slice name = tide__catalog_at(&merge->merged.live, i)->name;
-        struct tide_block_name room;
-        const struct tide_slice hot_name = tide_block_name_hot(name, &room);
-
-        if (tide__tier_of(name) == TIER_COLD && tide_map_get(out, hot_name) == NULL &&
-            tide_map_add(out, hot_name, sizeof(struct tide_map_node)) == NULL)
-            return TIDE_ERR_NO_MEMORY;
-    }
-    return TIDE_OK;
-}
-
 static enum tide_err merge_blocks(struct merge *merge)
 {
     const struct history *own = merge->own, *foreign = merge->foreign;
     const uint64_t common = common_index(merge);
-    struct tide_map moved = {0};
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < foreign->live.count; i++)
@@ -251,17 +202,14 @@ static enum tide_err merge_blocks(struct merge *merge)
     for (size_t i = 0; err == TIDE_OK && i < foreign->marked.count; i++)
         if (is_downsampled(tide__catalog_at(&foreign->marked, i)))
             err = take_marked(merge, foreign->marked.list[i]);
-    if (err == TIDE_OK)
-        err = find_moved(merge, &moved);
     for (size_t i = 0; err == TIDE_OK && i < own->live.count; i++)
         if (!is_downsampled(tide__catalog_at(&own->live, i)))
-            err = keep_live(merge, *tide__catalog_at(&own->live, i), common, &moved);
+            err = keep_live(merge, *tide__catalog_at(&own->live, i), common);
     for (size_t i = 0; err == TIDE_OK && i < own->live.count; i++)
         if (is_downsampled(tide__catalog_at(&own->live, i)))
-            err = keep_live(merge, *tide__catalog_at(&own->live, i), common, &moved);
+            err = keep_live(merge, *tide__catalog_at(&own->live, i), common);
     for (size_t i = 0; err == TIDE_OK && i < own->marked.count; i++)
         err = keep_marked(merge, own->marked.list[i]);
-    tide_map_clear(&moved, tide_mem_free);
     return err;
 }
 

@@ -73,13 +73,10 @@ static enum tide_err check_once(const struct tide_ingester *ingester, struct tid
     return err == TIDE_OK ? tide_objects_check_claim(newest, &claim, &found, diag) : err;
 }
 
-static enum tide_err check_hot(const struct tide_ingester *ingester, struct tide_diag *diag)
+static enum tide_err check_patiently(const struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + FOLLOW_MS;
 
-    /* A reader of a cold store alone has an empty hot store of its own, which it cannot claim. */
-    if (tide__stores_are_read_only(ingester) && tide__tier_is_private(ingester, TIER_HOT))
-        return TIDE_OK;
     while (true) {
         struct tide_diag cause = {{0}};
         const enum tide_err err = check_once(ingester, &cause);
@@ -95,123 +92,32 @@ static enum tide_err check_hot(const struct tide_ingester *ingester, struct tide
     }
 }
 
-/* ---- The cold store ---- */
-
-static void note_cold(void *context, const struct tide_block_entry *block)
-{
-    if (tide_block_name_is_cold(block->name))
-        *(bool *)context = true;
-}
-
-static void skip_tombstone(void *context, const struct tide_tombstone *tombstone)
-{
-    (void)context, (void)tombstone;
-}
-
-/* Sets *found if any shard lists a cold block. Errors: TIDE_ERR_NOT_LEADER, this node does not lead
- * shard 0; those of listing. */
-static enum tide_err find_cold_block(struct tide_ingester *ingester, bool *found)
-{
-    const struct tide_catalog_sink sink = {found, note_cold, skip_tombstone};
-    const struct tide_ingester_cluster *cluster = &ingester->cluster;
-    enum tide_err err = TIDE_OK;
-
-    if (ingester->replicas != NULL && cluster->leader(cluster->context, 0) != cluster->node)
-        return TIDE_ERR_NOT_LEADER;
-    for (uint32_t i = 0; err == TIDE_OK && !*found && i < ingester->shard_count; i++) {
-        struct tide_diag unused = {{0}};
-        uint32_t epoch;
-
-        err = tide__history_list_blocks(ingester, i, &sink, NULL, &epoch, &unused);
-    }
-    return err;
-}
-
-/* A store can have manifests and the WAL archive long before its first block. So the file
- * `cold-mark` remembers the folder in which the claim was last seen, and its empty mount point is
- * not claimed again. Returns whether the file names the folder. If not, `remembers` makes it. */
-static bool is_known_folder(const struct tide_ingester *ingester, struct tide_objects *cold,
-                            bool remembers)
-{
-    char folder[TIDE_OBJECT_PATH_BYTES], line[32], known[TIDE__TEXT_BYTES];
-
-    if (!tide_objects_folder(cold, folder))
-        return false;
-    snprintf(line, sizeof(line), "folder %016llx\n",
-             (unsigned long long)tide_hash64(tide_slice_str(folder), 0));
-    if (tide__text_read(ingester->data_dir, "cold-mark", known, NULL) == TIDE_OK &&
-        tide_slice_starts(tide_slice_str(known), tide_slice_str(line)))
-        return true;
-    if (remembers) /* On a full disk, the next check tries again. */
-        (void)!tide__text_write(ingester->data_dir, "cold-mark", line, NULL);
-    return false;
-}
-
-/* Only one node claims the store, so that no other uses a directory that they do not share. */
-static enum tide_err check_cold(struct tide_ingester *ingester, struct tide_diag *diag)
-{
-    const struct tide_objects_claim claim = {ingester->identity_seed, TIDE__COLD_STORE_ID};
-    const uint64_t generation = tide_objects_generation(ingester->options.objects);
-    struct tide_objects *cold = tide_objects_cold(ingester->options.objects);
-    struct tide_diag why = {{0}};
-    bool was_used = false;
-    char path[4200];
-    uint64_t store_id;
-    enum tide_err err;
-
-    if (cold == NULL)
-        return tide_diag_err(diag, TIDE_ERR_IO, "tiering.store is not set");
-    err = tide_objects_check_claim(cold, &claim, &store_id, &why);
-    if (err == TIDE_OK) {
-        /* Otherwise the folder may be another one than was just checked. */
-        if (generation == tide_objects_generation(ingester->options.objects))
-            (void)is_known_folder(ingester, cold, true);
-        return TIDE_OK;
-    }
-    if (err == TIDE_ERR_NOT_FOUND && is_known_folder(ingester, cold, false))
-        return tide_diag_err(diag, TIDE_ERR_IO, "tiering.store: %s", why.text);
-    if (err == TIDE_ERR_NOT_FOUND)
-        err = find_cold_block(ingester, &was_used);
-    if (err != TIDE_OK || was_used)
-        return tide_diag_err(diag, was_used ? TIDE_ERR_IO : err, "tiering.store: %s", why.text);
-    if (generation != tide_objects_generation(ingester->options.objects))
-        return tide_diag_err(diag, TIDE_ERR_CANCELED, "tiering.store has just been changed");
-    snprintf(path, sizeof(path), "%s/archive/cold-identity", ingester->data_dir);
-    err = tide_objects_claim(cold, &claim, path, diag);
-    return err == TIDE_OK ? tide_objects_check_claim(cold, &claim, &store_id, diag) : err;
-}
-
-/* ---- Both ---- */
-
-enum tide_err tide__ownership_check(struct tide_ingester *ingester, enum tier tier,
-                                    struct tide_diag *diag)
+enum tide_err tide__ownership_check(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     enum tide_err err;
 
-    pthread_mutex_lock(&ingester->ownership_locks[tier]);
-    err = tier == TIER_HOT ? check_hot(ingester, diag) : check_cold(ingester, diag);
-    pthread_mutex_unlock(&ingester->ownership_locks[tier]);
+    pthread_mutex_lock(&ingester->ownership_lock);
+    err = check_patiently(ingester, diag);
+    pthread_mutex_unlock(&ingester->ownership_lock);
     return err;
 }
 
-enum tide_err tide__ownership_renew(struct tide_ingester *ingester, enum tier tier,
-                                    struct tide_diag *diag)
+enum tide_err tide__ownership_renew(struct tide_ingester *ingester, struct tide_diag *diag)
 {
-    struct tide_objects_claim claim = {ingester->identity_seed, TIDE__COLD_STORE_ID};
-    struct tide_objects *store = tide__tier_store(ingester, tier);
+    struct tide_objects_claim claim = {.identity = ingester->identity_seed};
+    struct tide_objects *store = tide__store(ingester);
     char path[4200];
     enum tide_err err = store == NULL ? TIDE_ERR_CANCELED : TIDE_OK;
 
-    snprintf(path, sizeof(path), "%s/archive/%s", ingester->data_dir,
-             tier == TIER_HOT ? "identity" : "cold-identity");
-    pthread_mutex_lock(&ingester->ownership_locks[tier]);
-    if (err == TIDE_OK && tier == TIER_HOT)
+    snprintf(path, sizeof(path), "%s/archive/identity", ingester->data_dir);
+    pthread_mutex_lock(&ingester->ownership_lock);
+    if (err == TIDE_OK)
         err = remember(ingester, 0, &claim.store_id, diag);
     /* The store may have been changed since it was checked. */
     if (err == TIDE_OK)
         err = tide_objects_check_claim(store, &claim, &claim.store_id, diag);
     if (err == TIDE_OK)
         err = tide_objects_claim(store, &claim, path, diag);
-    pthread_mutex_unlock(&ingester->ownership_locks[tier]);
+    pthread_mutex_unlock(&ingester->ownership_lock);
     return err;
 }

@@ -155,7 +155,7 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
 /* Returns whether a replica on this node writes manifests of the shard into the folder. */
 static bool is_written(struct tide_ingester *ingester, uint32_t shard)
 {
-    return tide__tier_is_replicated(ingester, TIER_HOT) && tide__history_holds(ingester, shard);
+    return tide__store_is_replicated(ingester) && tide__history_holds(ingester, shard);
 }
 
 /* The manifests stay while the shard is not served elsewhere, because an attach or a recovery may

@@ -22,7 +22,7 @@
 
 /* A store as it was listed, before any state was read. */
 struct listed_store {
-    enum tier tier;
+    struct tide_objects *objects;
     struct writer_candidate candidate;
     struct tide_manifest_list manifests;
 };
@@ -33,11 +33,11 @@ static bool is_state_fenced(const struct listed_store *store, uint32_t shard,
 {
     const struct tide_manifest_list manifests = tide_manifests_of_shard(&store->manifests, shard);
     const bool is_attaching = atomic_load(&state->is_attaching);
-    struct last_manifest last[TIERS];
+    struct last_manifest last;
     struct writer_facts facts;
 
-    (void)tide__state_last_manifests(state, last);
-    facts = tide__writer_facts(&store->candidate, store->tier, last, &manifests);
+    (void)tide__known_manifest(state, store->objects, &manifests, &last);
+    facts = tide__writer_facts(&store->candidate, &last, &manifests);
     tide__state_unref(state);
     return !is_attaching && tide__writer_decide(&facts).role != WRITER_ACTIVE;
 }
@@ -66,11 +66,10 @@ static enum replicas_verdict judge_replica(struct tide_ingester *ingester,
     return is_state_fenced(store, id, state) ? REPLICAS_FENCED : REPLICAS_CURRENT;
 }
 
-enum tide_err tide__replicas_compare(struct tide_ingester *ingester, enum tier tier,
-                                     struct tide_objects *store, enum replicas_verdict *out,
-                                     struct tide_diag *diag)
+enum tide_err tide__replicas_compare(struct tide_ingester *ingester, struct tide_objects *store,
+                                     enum replicas_verdict *out, struct tide_diag *diag)
 {
-    struct listed_store listed = {.tier = tier};
+    struct listed_store listed = {.objects = store};
     enum tide_err err = tide__writer_candidate_read(ingester, store, &listed.candidate, diag);
     int64_t until_ms;
 
@@ -95,7 +94,7 @@ enum tide_err tide__replicas_compare(struct tide_ingester *ingester, enum tier t
 static enum tide_err renew_locked(struct replicas_check *check, struct tide_diag *diag)
 {
     struct tide_ingester *ingester = check->ingester;
-    struct tide_objects *store = tide__tier_store(ingester, check->tier);
+    struct tide_objects *store = tide__store(ingester);
     const uint32_t take_over = tide__take_over_epoch(ingester);
     const uint64_t generation = tide_objects_generation(ingester->options.objects);
     const bool has_same_settings = take_over == check->take_over && generation == check->generation;
@@ -104,8 +103,8 @@ static enum tide_err renew_locked(struct replicas_check *check, struct tide_diag
 
     if (tide_clock_mono_ms() < check->next_ms && has_same_settings)
         return TIDE_OK;
-    err = store == NULL ? TIDE_ERR_CONFLICT
-                        : tide__replicas_compare(ingester, check->tier, store, &verdict, diag);
+    err =
+        store == NULL ? TIDE_ERR_CONFLICT : tide__replicas_compare(ingester, store, &verdict, diag);
     if (err != TIDE_OK)
         return err;
     if (check->first_try_ms == 0)
@@ -134,8 +133,7 @@ enum tide_err tide__replicas_check(struct replicas_check *check, bool has_news, 
     enum tide_err err;
 
     *is_fenced = false;
-    if (tide__stores_are_read_only(check->ingester) ||
-        tide__tier_is_replicated(check->ingester, check->tier))
+    if (tide__stores_are_read_only(check->ingester) || tide__store_is_replicated(check->ingester))
         return TIDE_OK;
     pthread_mutex_lock(&check->lock);
     if (has_news && check->verdict == REPLICAS_CURRENT)

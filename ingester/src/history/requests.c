@@ -20,7 +20,6 @@ struct attempt {
     const struct undelete *request;
     const struct history *before;
     struct history *after;            /* A copy of `before`, which is changed. */
-    struct tide_slice lost;           /* The name of a block that is being given up. */
     struct existence_cache existence; /* A block stays in the store while it is restorable. */
     struct undelete_result result;
     struct tide_diag *diag;
@@ -43,15 +42,14 @@ static void remove_expired(void *blocks, const struct shard_state *state)
 }
 
 /* An undelete that takes a mount point for the store would use up its tombstones for nothing. */
-static enum tide_err check_stores(struct attempt *attempt, struct tide_slice missing_block)
+static enum tide_err check_stores(struct attempt *attempt)
 {
-    const enum tier tier = tide__tier_of(missing_block);
     uint64_t store_id;
     struct tide_objects *previous =
         tide_objects_previous(attempt->ingester->options.objects, &store_id);
-    const enum tide_err err = tide__ownership_check(attempt->ingester, tier, attempt->diag);
+    const enum tide_err err = tide__ownership_check(attempt->ingester, attempt->diag);
 
-    if (err != TIDE_OK || tier != TIER_HOT || previous == NULL)
+    if (err != TIDE_OK || previous == NULL)
         return err;
     return tide_objects_check_mounted(previous, attempt->diag);
 }
@@ -76,7 +74,7 @@ static enum tide_err find_restorable(struct attempt *attempt, struct catalog *ou
         err = tide__block_exists_cached(attempt->ingester, &attempt->existence, name, true, &exists,
                                         attempt->diag);
         if (err == TIDE_OK && !exists)
-            err = check_stores(attempt, name);
+            err = check_stores(attempt);
         if (!exists)
             attempt->result.missing_blocks += tide__catalog_remove(out, name);
     }
@@ -151,52 +149,6 @@ static void skip_readers(const struct attempt *attempt, uint32_t shard)
     tide__state_unref(state);
 }
 
-/* ---- Lost blocks ---- */
-
-/* Implements merge.exists. Of the marked blocks, only the cold sources of a hot block are sure to
- * stay until the edit. */
-static enum tide_err is_usable(void *context, struct tide_slice name, bool *out)
-{
-    struct attempt *attempt = context;
-    const struct block *marked = tide__catalog_block(&attempt->before->marked, name);
-    enum tide_err err;
-
-    *out = marked == NULL && !tide_slice_eq(name, attempt->lost);
-    if (marked == NULL || marked->mark.reason != MARK_COMPACTED || tide__tier_of(name) != TIER_COLD)
-        return TIDE_OK;
-    err = tide__block_exists(attempt->ingester, name, out, attempt->diag);
-    return err == TIDE_OK && !*out ? check_stores(attempt, name) : err;
-}
-
-/* Does what a repair would: it merges the history with an empty one. */
-static enum tide_err replace_lost(struct attempt *attempt)
-{
-    const struct history nothing = {.kv = {0}};
-    struct merge merge = {.own = &nothing,
-                          .foreign = attempt->before,
-                          .tier = TIER_HOT,
-                          .checks_all = true,
-                          .exists = is_usable,
-                          .context = attempt};
-    const struct catalog *marked = &attempt->before->marked;
-    enum tide_err err = tide__merge(&merge);
-
-    /* A merge leaves these out, but a node that was down still needs them to delete its copies. */
-    for (size_t i = 0; err == TIDE_OK && i < marked->count; i++)
-        if (marked->list[i]->mark.state == MARK_DELETED)
-            err = tide__catalog_put(&merge.merged.marked, &marked->list[i]->entry,
-                                    marked->list[i]->mark);
-    if (err == TIDE_OK) {
-        const struct history unchanged = *attempt->after;
-
-        *attempt->after = merge.merged;
-        merge.merged = unchanged;
-        attempt->result.blocks = merge.added.count;
-    }
-    tide__merge_deinit(&merge);
-    return err;
-}
-
 /* ---- All edits ---- */
 
 static enum tide_err try_edit(struct attempt *attempt, uint32_t shard,
@@ -221,7 +173,7 @@ static enum tide_err try_edit(struct attempt *attempt, uint32_t shard,
         err = change(attempt);
     /* A deletion that could make no copy has taken items that the archive still has. */
     entry.purges_archive =
-        attempt->result.tombstones > 0 && tide__archive_tier(attempt->ingester) == TIER_HOT;
+        attempt->result.tombstones > 0 && !tide__store_is_private(attempt->ingester);
     if (err == TIDE_OK && !attempt->request->is_dry_run &&
         attempt->result.blocks + attempt->result.tombstones > 0)
         err = tide__history_edit(attempt->ingester, shard, &before, &after, entry);
@@ -235,11 +187,8 @@ static enum tide_err try_edit(struct attempt *attempt, uint32_t shard,
 static enum tide_err edit(struct attempt *attempt, uint32_t shard,
                           enum tide_err (*change)(struct attempt *attempt))
 {
-    enum tide_err err =
-        tide__history_check_writer(attempt->ingester, TIER_HOT, shard, attempt->diag);
+    enum tide_err err = tide__history_check_writer(attempt->ingester, shard, attempt->diag);
 
-    if (err == TIDE_OK) /* An adoption that is still to come would bring other marks. */
-        err = tide__history_check_current(attempt->ingester, TIER_COLD, shard, attempt->diag);
     if (err != TIDE_OK)
         return err;
     err = TIDE_ERR_CONFLICT;
@@ -286,24 +235,6 @@ enum tide_err tide__purge(struct tide_ingester *ingester, uint32_t shard, struct
     return TIDE_OK;
 }
 
-enum tide_err tide__replace_by_cold_sources(struct tide_ingester *ingester, uint32_t shard,
-                                            struct tide_slice lost, uint64_t *count,
-                                            struct tide_diag *diag)
-{
-    struct attempt attempt = {.ingester = ingester,
-                              .request = &(struct undelete){.is_dry_run = false},
-                              .lost = lost,
-                              .diag = diag};
-    enum tide_err err = TIDE_OK;
-
-    /* A shard that is fenced or read-only deletes nothing. */
-    if (tide__tier_of(lost) == TIER_HOT && tide__tier_is_private(ingester, TIER_HOT) &&
-        tide__tier_store(ingester, TIER_COLD) != NULL)
-        err = edit(&attempt, shard, replace_lost);
-    *count = err == TIDE_OK ? attempt.result.blocks : 0;
-    return err == TIDE_ERR_FENCED || err == TIDE_ERR_FORBIDDEN ? TIDE_OK : err;
-}
-
 /* ---- Unreferenced objects ---- */
 
 /* The caller holds publish_lock, under which leaders check that a block exists and publish it. So
@@ -311,8 +242,7 @@ enum tide_err tide__replace_by_cold_sources(struct tide_ingester *ingester, uint
 static enum tide_err remove_locked(struct tide_ingester *ingester, uint32_t shard, const char *name,
                                    struct tide_diag *diag)
 {
-    const bool has_own_link = tide__tier_of(tide_slice_str(name)) == TIER_HOT &&
-                              tide_objects_is_peerstore(ingester->options.objects);
+    const bool has_own_link = tide__store_is_replicated(ingester);
     const _Atomic bool stop = false;
     struct block_record block;
     struct shard_state *state;
@@ -347,7 +277,7 @@ enum tide_err tide__remove_unreferenced(struct tide_ingester *ingester, uint32_t
     if (!tide_block_name_shard(name, &named_shard) || named_shard != shard)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "%s is not a block of shard %u", name, shard);
     /* To a fenced shard, all new blocks of the writer would seem unreferenced. */
-    err = tide__history_sync(ingester, tide__tier_of(tide_slice_str(name)), shard, diag);
+    err = tide__history_sync(ingester, shard, diag);
     if (err != TIDE_OK)
         return err;
     while (pthread_rwlock_trywrlock(&ingester->publish_lock) != 0) {

@@ -1,4 +1,4 @@
-/* What kind of store each tier has. */
+/* What kind of store an ingester has. */
 #define _GNU_SOURCE /* realpath() */
 #include "history_private.h"
 
@@ -23,23 +23,23 @@
 /* One try asks for no more blocks than a catalog and a manifest have. */
 #define CACHE_BLOCKS_MAX (2 * (TIDE__MARKS_MAX + TIDE__BLOCKS_MAX))
 
-struct tide_objects *tide__tier_store(const struct tide_ingester *ingester, enum tier tier)
+struct tide_objects *tide__store(const struct tide_ingester *ingester)
 {
     struct tide_objects *objects = ingester->options.objects;
 
     if (objects == NULL || !tide_objects_is_configured(objects))
         return NULL;
-    return tier == TIER_HOT ? tide_objects_current(objects) : tide_objects_cold(objects);
+    return tide_objects_current(objects);
 }
 
-bool tide__tier_is_replicated(const struct tide_ingester *ingester, enum tier tier)
+bool tide__store_is_replicated(const struct tide_ingester *ingester)
 {
-    struct tide_objects *store = tide__tier_store(ingester, tier);
+    struct tide_objects *store = tide__store(ingester);
 
     return store != NULL && tide_objects_is_peerstore(store);
 }
 
-bool tide__tier_is_migrating(const struct tide_ingester *ingester)
+bool tide__store_is_migrating(const struct tide_ingester *ingester)
 {
     uint64_t store_id;
 
@@ -47,28 +47,34 @@ bool tide__tier_is_migrating(const struct tide_ingester *ingester)
            tide_objects_previous(ingester->options.objects, &store_id) != NULL;
 }
 
-bool tide__tier_leaves_peerstore(const struct tide_ingester *ingester, enum tier tier)
+bool tide__store_awaits_blocks(const struct tide_ingester *ingester)
+{
+    return tide__store_is_migrating(ingester) &&
+           tide_objects_keep_ms(ingester->options.objects) > 0;
+}
+
+bool tide__store_leaves_peerstore(const struct tide_ingester *ingester)
 {
     struct tide_objects *previous = NULL;
     uint64_t store_id;
 
-    if (tier == TIER_HOT && ingester->options.objects != NULL)
+    if (ingester->options.objects != NULL)
         previous = tide_objects_previous(ingester->options.objects, &store_id);
     return previous != NULL && tide_objects_is_peerstore(previous);
 }
 
-struct tide_objects *tide__tier_manifest_store(const struct tide_ingester *ingester, enum tier tier)
+struct tide_objects *tide__manifest_store(const struct tide_ingester *ingester)
 {
-    struct tide_objects *store = tide__tier_store(ingester, tier);
+    struct tide_objects *store = tide__store(ingester);
 
     if (store == NULL || !tide_objects_is_peerstore(store))
         return store;
     return ingester->replicas == NULL ? NULL : ingester->cluster.own_blocks;
 }
 
-bool tide__tier_has_manifests(const struct tide_ingester *ingester, enum tier tier)
+bool tide__store_has_manifests(const struct tide_ingester *ingester)
 {
-    return tide__tier_manifest_store(ingester, tier) != NULL;
+    return tide__manifest_store(ingester) != NULL;
 }
 
 /* Returns whether a folder is a symbolic link, or on another file system than dir. */
@@ -99,7 +105,7 @@ bool tide_ingester_dir_contains(const char *dir, const char *folder)
     return is_below(real_folder, real_dir);
 }
 
-static bool is_private(const struct tide_ingester *ingester, struct tide_objects *store)
+bool tide__objects_are_private(const struct tide_ingester *ingester, struct tide_objects *store)
 {
     char folder[TIDE_OBJECT_PATH_BYTES];
 
@@ -109,9 +115,9 @@ static bool is_private(const struct tide_ingester *ingester, struct tide_objects
            tide_ingester_dir_contains(ingester->data_dir, folder);
 }
 
-bool tide__tier_is_private(const struct tide_ingester *ingester, enum tier tier)
+bool tide__store_is_private(const struct tide_ingester *ingester)
 {
-    return is_private(ingester, tide__tier_store(ingester, tier));
+    return tide__objects_are_private(ingester, tide__store(ingester));
 }
 
 struct tide_objects *tide__replay_store(const struct tide_ingester *ingester)
@@ -121,23 +127,11 @@ struct tide_objects *tide__replay_store(const struct tide_ingester *ingester)
 
     if (ingester->options.objects != NULL)
         store = tide_objects_previous(ingester->options.objects, &store_id);
-    if (store == NULL)
-        store = tide__tier_store(ingester, TIER_HOT);
-    if (is_private(ingester, store))
-        store = tide__tier_store(ingester, TIER_COLD);
-    return is_private(ingester, store) ? NULL : store;
-}
-
-enum tier tide__shared_tier(const struct tide_ingester *ingester)
-{
-    return tide__tier_is_private(ingester, TIER_HOT) ? TIER_COLD : TIER_HOT;
-}
-
-enum tier tide__archive_tier(const struct tide_ingester *ingester)
-{
-    const enum tier tier = tide__shared_tier(ingester);
-
-    return tide__tier_is_private(ingester, tier) ? TIERS : tier;
+    if (tide__objects_are_private(ingester, store))
+        store = tide__store(ingester);
+    if (store != NULL && tide__objects_are_private(ingester, store))
+        store = tide_objects_cold(ingester->options.objects);
+    return tide__objects_are_private(ingester, store) ? NULL : store;
 }
 
 enum tide_err tide__store_manifests(const struct tide_ingester *ingester,
@@ -151,16 +145,16 @@ enum tide_err tide__store_manifests(const struct tide_ingester *ingester,
     return tide_manifests_list_chosen(store, choice, shard, out, diag);
 }
 
-bool tide__tier_is_bucket(const struct tide_ingester *ingester, enum tier tier)
+bool tide__store_is_bucket(const struct tide_ingester *ingester)
 {
-    struct tide_objects *store = tide__tier_store(ingester, tier);
+    struct tide_objects *store = tide__store(ingester);
 
     return store != NULL && tide_objects_is_remote(store) && !tide_objects_is_peerstore(store);
 }
 
-bool tide__tier_lacks_space(const struct tide_ingester *ingester, enum tier tier)
+bool tide__store_lacks_space(const struct tide_ingester *ingester)
 {
-    struct tide_objects *store = tide__tier_store(ingester, tier);
+    struct tide_objects *store = tide__store(ingester);
     char folder[TIDE_OBJECT_PATH_BYTES];
     uint64_t size, free_bytes;
 

@@ -13,7 +13,6 @@
 
 /* Limit for the names of unlisted objects in memory. Further ones are not counted. */
 #define UNLISTED_BYTES_MAX ((size_t)16 << 20)
-#define MEANWHILE_MS 1000
 
 /* ---- Listing ---- */
 
@@ -34,11 +33,7 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
     uint32_t shard;
 
     (void)size;
-    if (tide_clock_mono_ms() >= sweep->meanwhile_ms) {
-        sweep->meanwhile(sweep->context);
-        sweep->meanwhile_ms = tide_clock_mono_ms() + MEANWHILE_MS;
-    }
-    if (!tide_block_name_shard(name, &shard) || tide__tier_of(tide_slice_str(name)) != sweep->tier)
+    if (!tide_block_name_shard(name, &shard))
         return true;
     sweep->err = tide_mem_grow((void **)&listing->hashes, &listing->capacity, listing->count + 1,
                                sizeof(*listing->hashes));
@@ -54,10 +49,9 @@ enum tide_err tide__sweep_begin(struct sweep *sweep, const _Atomic bool *stop,
                                 struct tide_diag *diag)
 {
     struct store_listing *listing = &sweep->listing;
-    struct tide_objects *store = tide__tier_store(sweep->ingester, sweep->tier);
+    struct tide_objects *store = tide__store(sweep->ingester);
     enum tide_err err;
 
-    sweep->meanwhile_ms = tide_clock_mono_ms() + MEANWHILE_MS;
     err = store == NULL ? TIDE_ERR_CANCELED : tide_objects_list(store, "", see_object, sweep, diag);
     tide_sort(listing->hashes, listing->count, sizeof(*listing->hashes), tide_compare_u64);
     listing->links = tide__links_new(sweep->ingester, stop);
@@ -73,14 +67,10 @@ void tide__sweep_end(struct sweep *sweep)
 
 /* ---- One shard ---- */
 
-static bool is_in_peerstore(const struct sweep *sweep)
-{
-    return sweep->tier == TIER_HOT && tide_objects_is_peerstore(sweep->ingester->options.objects);
-}
-
 struct suspect_search {
     const struct sweep *sweep;
     struct catalog *suspects;
+    bool has_links;
 };
 
 /* Copies the live blocks that the listing lacks. Without memory, some are left to the next sweep.
@@ -90,17 +80,15 @@ static void find_suspects(void *context, const struct shard_state *state)
     const struct suspect_search *search = context;
     const struct sweep *sweep = search->sweep;
     struct catalog *out = search->suspects;
-    const bool has_links = is_in_peerstore(sweep);
 
     for (size_t i = 0; i < state->blocks.count && out->count < tide_knobs.sweep_suspects_max; i++) {
         const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
         struct tide_slice object = entry->name;
         struct tide_block_name target;
 
-        if (!has_links && tide_block_name_target(entry->name, &target))
+        if (!search->has_links && tide_block_name_target(entry->name, &target))
             object = tide_slice_str(target.text);
-        if (tide__tier_of(entry->name) == sweep->tier &&
-            !tide__listing_has(&sweep->listing, object)) {
+        if (!tide__listing_has(&sweep->listing, object)) {
             TIDE_CODE_PROBE("gc: a listing lacks a live block");
             (void)!tide__catalog_add(out, entry);
         }
@@ -113,7 +101,9 @@ static void count_missing(struct sweep *sweep, uint32_t shard, struct shard_stat
     struct tide_slice first = {NULL, 0};
     uint64_t count = 0;
 
-    tide__state_read(state, find_suspects, &(struct suspect_search){sweep, &suspects});
+    tide__state_read(
+        state, find_suspects,
+        &(struct suspect_search){sweep, &suspects, tide__store_is_replicated(sweep->ingester)});
     for (size_t i = 0; i < suspects.count; i++) {
         const struct tide_slice name = tide__catalog_at(&suspects, i)->name;
         bool exists, is_live;
@@ -171,7 +161,7 @@ static void judge_unlisted(struct sweep *sweep, uint32_t shard, struct shard_sta
         if (!tide_block_name_shard(name, &named_shard) || named_shard != shard ||
             tide__state_lists_block(state, tide_slice_str(name)))
             continue;
-        if (epoch != 0 && !is_in_peerstore(sweep) &&
+        if (epoch != 0 && !tide__store_is_replicated(sweep->ingester) &&
             tide__links_find(sweep->listing.links, shard, epoch, name) != LINK_UNUSED)
             continue;
         if (collect_upload(sweep, state, name, is_writer))

@@ -1,7 +1,7 @@
-/* One thread for each tier visits the shards that this node leads: whenever a catalog has changed,
+/* One thread visits the shards that this node leads: whenever a catalog has changed,
  * and otherwise once a minute. It writes their manifests and collects their garbage. Every ten
  * minutes it also sweeps the store. Flushes and requests make the same visit on their own threads.
- * With the peer store, the thread of the hot tier also writes the manifests of this node's
+ * With the peer store, the thread also writes the manifests of this node's
  * followers. That of a reader also looks for splits in the store. */
 #include "history_private.h"
 
@@ -16,7 +16,6 @@
 #include "tide/base/metrics.h"
 
 #define POLL_MS 1000
-#define COLD_WARNING_MS 600000
 /* How often a store and the manifests of a shard are looked at while nothing changes. */
 #define CHECK_MS 60000
 /* The same for a store that cannot be used. */
@@ -46,7 +45,7 @@ TIDE_GAUGE(missing, "tide_ingester_blocks_missing", "",
            "Blocks missing from the object store, in shards that this ingester leads. Checked "
            "every ten minutes; at most 100 per shard are counted.");
 TIDE_GAUGE(unreferenced, "tide_ingester_blocks_unreferenced", "",
-           "Blocks in the object stores that are over an hour old and that no shard lists, in "
+           "Blocks in the object store that are over an hour old and that no shard lists, in "
            "shards that this ingester leads. They are never deleted automatically.");
 TIDE_GAUGE(restorable, "tide_ingester_blocks_restorable_bytes", "",
            "Size of the blocks that retention or a deletion has removed and that can still be "
@@ -57,7 +56,7 @@ TIDE_GAUGE(fenced, "tide_ingester_fenced_shards", "",
 TIDE_COUNTER(failures, "tide_ingester_manifest_failures_total", "",
              "Failed attempts to write or adopt a manifest, or to delete marked blocks.");
 
-struct tier_shard {
+struct shard_visits {
     struct manifest_writer writer;
     /* The last visit saw this value in tide_ingester.history_versions. */
     _Atomic uint32_t seen_version;
@@ -79,40 +78,35 @@ struct split_following {
     uint32_t shard_count;             /* As it was after the last poll. */
 };
 
-struct tier_worker {
+struct history_worker {
     struct tide_ingester *ingester;
-    enum tier tier;
     struct tide_worker *thread;
-    struct tier_shard *_Atomic shards[TIDE_SHARDS_MAX]; /* Each is made at its first visit. */
+    struct shard_visits *_Atomic shards[TIDE_SHARDS_MAX]; /* Each is made at its first visit. */
 
     _Atomic int check_err;              /* enum tide_err: the result of the last check. */
     _Atomic int64_t check_ms, sweep_ms; /* When the next ones are due, by tide_clock_mono_ms(). */
     struct replicas_check replicas;
     struct split_following splits;
 
-    /* For the thread alone, apart from the metrics. */
+    /* For the thread alone. */
     int64_t renew_ms, local_sweep_ms;
     uint32_t take_over;      /* As it was in the last turn. */
     uint64_t shards_version; /* These two are for sweep_local_manifests(). */
     uint32_t local_sweeps;
-    _Atomic uint64_t unreferenced, restorable_bytes, fenced_count;
-};
+    uint64_t generation; /* That of the store in the last turn. */
+    _Atomic uint64_t fenced_count;
 
-struct history_workers {
-    struct tier_worker tiers[TIERS];
     writer_preparation prepare;
     _Atomic bool stop;
-
     /* For reports. Relaxed: statistics. */
-    _Atomic uint32_t store_err; /* enum tide_err: why the object store cannot be used. */
-    /* Missing blocks of shards that this node leads, in the hot and in the cold store. */
-    _Atomic uint64_t blocks_missing, cold_blocks_missing;
+    _Atomic uint32_t store_err;      /* enum tide_err: why the object store cannot be used. */
+    _Atomic uint64_t blocks_missing; /* Those of shards that this node leads. */
 };
 
 /* Returns NULL if there is no memory. */
-static struct tier_shard *shard_of(struct tier_worker *worker, uint32_t id)
+static struct shard_visits *shard_of(struct history_worker *worker, uint32_t id)
 {
-    struct tier_shard *shard = atomic_load(&worker->shards[id]), *made;
+    struct shard_visits *shard = atomic_load(&worker->shards[id]), *made;
 
     if (shard != NULL)
         return shard;
@@ -121,7 +115,6 @@ static struct tier_shard *shard_of(struct tier_worker *worker, uint32_t id)
         return NULL;
     made->writer.ingester = worker->ingester;
     made->writer.shard = id;
-    made->writer.tier = worker->tier;
     pthread_mutex_init(&made->writer.lock, NULL);
     if (atomic_compare_exchange_strong(&worker->shards[id], &shard, made))
         return made;
@@ -130,10 +123,9 @@ static struct tier_shard *shard_of(struct tier_worker *worker, uint32_t id)
     return shard;
 }
 
-/* Returns the role of a shard in a tier, for the incarnation that it has now. */
-static enum writer_role role_of(struct tide_ingester *ingester, enum tier tier, uint32_t id)
+enum writer_role tide__history_role(struct tide_ingester *ingester, uint32_t id)
 {
-    struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);
+    struct shard_visits *shard = atomic_load(&ingester->history->shards[id]);
     struct shard_state *state;
     enum writer_role role = WRITER_UNKNOWN;
 
@@ -142,7 +134,7 @@ static enum writer_role role_of(struct tide_ingester *ingester, enum tier tier, 
     state = tide__history_led_state(ingester, id);
     if (state == NULL || atomic_load(&state->is_attaching)) {
         role = WRITER_UNKNOWN;
-    } else if (!tide__tier_has_manifests(ingester, tier)) {
+    } else if (!tide__store_has_manifests(ingester)) {
         role = WRITER_ACTIVE;
     } else if (shard != NULL) {
         const uint64_t incarnation = tide__state_summary(state).incarnation;
@@ -157,8 +149,8 @@ static enum writer_role role_of(struct tide_ingester *ingester, enum tier tier, 
 /* ---- The store ---- */
 
 /* Logs when flushing pauses and when it continues. */
-static void report_hot_store(struct tide_ingester *ingester, enum tide_err err,
-                             const struct tide_diag *cause)
+static void report_store(struct tide_ingester *ingester, enum tide_err err,
+                         const struct tide_diag *cause)
 {
     const uint32_t before = atomic_exchange_explicit(&ingester->history->store_err, (uint32_t)err,
                                                      memory_order_relaxed);
@@ -177,31 +169,22 @@ static void report_hot_store(struct tide_ingester *ingester, enum tide_err err,
 }
 
 /* A folder may be mounted or unmounted at any time, so a store is checked again and again. */
-static enum tide_err check_store(struct tier_worker *worker, struct tide_diag *diag)
+static enum tide_err check_store(struct history_worker *worker, struct tide_diag *diag)
 {
-    static struct tide_log_limit cold_warnings;
     struct tide_diag cause = {{0}};
-    const enum tide_err err = tide__ownership_check(worker->ingester, worker->tier, &cause);
+    const enum tide_err err = tide__ownership_check(worker->ingester, &cause);
 
     atomic_store(&worker->check_err, err);
     atomic_store(&worker->check_ms,
                  tide_clock_mono_ms() + (err == TIDE_OK ? CHECK_MS : CHECK_RETRY_MS));
-    if (worker->tier == TIER_HOT && err != TIDE_ERR_CANCELED)
-        report_hot_store(worker->ingester, err, &cause);
-    if (worker->tier == TIER_COLD && err != TIDE_OK && err != TIDE_ERR_CANCELED &&
-        err != TIDE_ERR_NOT_LEADER) {
-        tide_metric_add(&failures, 1);
-        if (tide_log_is_due(&cold_warnings, COLD_WARNING_MS))
-            tide_log(TIDE_LOG_WARN, "ingester", "the cold store is unavailable", "error=%s",
-                     cause.text);
-    }
+    if (err != TIDE_ERR_CANCELED)
+        report_store(worker->ingester, err, &cause);
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
-enum tide_err tide__history_check_store(struct tide_ingester *ingester, enum tier tier,
-                                        struct tide_diag *diag)
+enum tide_err tide__history_check_store(struct tide_ingester *ingester, struct tide_diag *diag)
 {
-    return check_store(&ingester->history->tiers[tier], diag);
+    return check_store(ingester->history, diag);
 }
 
 /* ---- One shard ---- */
@@ -217,36 +200,29 @@ static enum tide_err attach_if_new(struct tide_ingester *ingester, uint32_t id,
         return TIDE_ERR_NOT_LEADER;
     if (atomic_load(&adoption.state->is_attaching)) {
         /* An empty mount point must not be taken for a store without manifests. */
-        if (tide__tier_store(ingester, TIER_HOT) != NULL || ingester->replicas == NULL)
-            err = tide__history_check_store(ingester, TIER_HOT, diag);
+        if (tide__store(ingester) != NULL || ingester->replicas == NULL)
+            err = tide__history_check_store(ingester, diag);
         if (err == TIDE_OK)
-            err = tide__attach(adoption, diag);
+            err = tide__attach(&adoption, diag);
     }
     tide__state_unref(adoption.state);
     return err;
 }
 
-static enum tide_err step_locked(struct tier_worker *worker, struct manifest_writer *writer,
+static enum tide_err step_locked(struct history_worker *worker, struct manifest_writer *writer,
                                  struct tide_diag *diag)
 {
     struct tide_ingester *ingester = worker->ingester;
-    const bool is_hot = worker->tier == TIER_HOT;
-    struct writer_step step = {.prepare = ingester->history->prepare,
-                               .may_adopt = is_hot || tide__tier_is_private(ingester, TIER_HOT)};
-    enum tide_err err = is_hot ? attach_if_new(ingester, writer->shard, diag) : TIDE_OK;
+    struct writer_step step = {.prepare = worker->prepare};
+    enum tide_err err = attach_if_new(ingester, writer->shard, diag);
 
-    if (err != TIDE_OK || !tide__tier_has_manifests(ingester, worker->tier))
+    if (err != TIDE_OK || !tide__store_has_manifests(ingester))
         return err;
-    /* The shard has to be up to date before it tells the cold store what it has. */
-    if (!is_hot && role_of(ingester, TIER_HOT, writer->shard) == WRITER_UNKNOWN)
-        return TIDE_ERR_CONFLICT;
-    if (!is_hot && tide__role_is_fenced(role_of(ingester, TIER_HOT, writer->shard)))
-        return TIDE_OK;
     err = tide__replicas_check(&worker->replicas, false, &step.is_other_shard_fenced, diag);
     if (err == TIDE_OK)
         err = tide__writer_step(writer, &step, diag);
     if (err == TIDE_OK && !step.is_other_shard_fenced &&
-        tide__role_is_fenced(role_of(ingester, worker->tier, writer->shard)))
+        tide__role_is_fenced(tide__history_role(ingester, writer->shard)))
         err = tide__replicas_check(&worker->replicas, true, &step.is_other_shard_fenced, diag);
     return err;
 }
@@ -256,24 +232,22 @@ static enum tide_err collect_locked(const struct manifest_writer *writer, enum t
                                     struct gc_run *run, struct tide_diag *diag)
 {
     struct tide_ingester *ingester = writer->ingester;
-    const bool has_manifests = tide__tier_has_manifests(ingester, writer->tier);
     enum tide_err err;
 
-    if (role_of(ingester, TIER_HOT, writer->shard) != WRITER_ACTIVE ||
-        role_of(ingester, writer->tier, writer->shard) != WRITER_ACTIVE)
+    if (tide__history_role(ingester, writer->shard) != WRITER_ACTIVE ||
+        tide__store_awaits_blocks(ingester))
         return TIDE_OK;
-    run->needs_manifest[TIER_HOT] = tide__tier_has_manifests(ingester, TIER_HOT);
     /* A full disk has no room for the manifest until something is deleted. But deleting in a bucket
      * makes no room for the manifest's temporary file. */
-    run->needs_manifest[writer->tier] =
-        has_manifests &&
-        (step_err != TIDE_ERR_DISK_FULL || tide__tier_is_bucket(ingester, writer->tier));
+    run->needs_manifest = tide__store_has_manifests(ingester) &&
+                          (step_err != TIDE_ERR_DISK_FULL || tide__store_is_bucket(ingester));
     run->may_delete = true;
     err = tide__gc_delete(run, diag);
     return err == TIDE_OK ? tide__gc_finalize(run) : err;
 }
 
-static void note_failure(struct tier_shard *shard, enum tide_err err, const struct tide_diag *diag)
+static void note_failure(struct shard_visits *shard, enum tide_err err,
+                         const struct tide_diag *diag)
 {
     const uint32_t before = atomic_fetch_add(&shard->failures, 1);
     const bool is_transient = err == TIDE_ERR_CONFLICT || err == TIDE_ERR_NOT_LEADER;
@@ -288,22 +262,21 @@ static void note_failure(struct tier_shard *shard, enum tide_err err, const stru
     TIDE_CODE_PROBE("manifest: an update fails");
     tide_log(TIDE_LOG_WARN, "ingester",
              "failed to update the manifest of a shard, or to delete its marked blocks; will retry",
-             "shard=%u store=%s error=%s", shard->writer.shard,
-             shard->writer.tier == TIER_HOT ? "hot" : "cold",
+             "shard=%u error=%s", shard->writer.shard,
              diag->text[0] != '\0' ? diag->text : tide_err_text(err));
 }
 
 /* Returns the time until the next visit of a shard whose catalog does not change. */
-static int64_t pause_ms(const struct tier_worker *worker, const struct gc_run *run)
+static int64_t pause_ms(const struct history_worker *worker, const struct gc_run *run)
 {
-    if (!run->has_more || tide__tier_store(worker->ingester, worker->tier) == NULL)
+    if (!run->has_more || tide__store(worker->ingester) == NULL)
         return CHECK_MS;
     /* Each visit is a request to a bucket. */
-    return tide__tier_is_bucket(worker->ingester, worker->tier) ? CHECK_MS : POLL_MS;
+    return tide__store_is_bucket(worker->ingester) ? CHECK_MS : POLL_MS;
 }
 
 /* The failures of a leader must not delay a follower, nor the other way round. */
-static void change_side(struct tier_shard *shard, bool is_following)
+static void change_side(struct shard_visits *shard, bool is_following)
 {
     if (atomic_exchange(&shard->is_following, is_following) == is_following)
         return;
@@ -312,13 +285,12 @@ static void change_side(struct tier_shard *shard, bool is_following)
 }
 
 /* Returns the result of the writer's step. A failure to delete is only logged. */
-static enum tide_err visit(struct tier_worker *worker, uint32_t id,
+static enum tide_err visit(struct history_worker *worker, uint32_t id,
                            const struct store_listing *listing, struct tide_diag *diag)
 {
     struct tide_ingester *ingester = worker->ingester;
-    struct tier_shard *shard = shard_of(worker, id);
-    struct gc_run run = {
-        .ingester = ingester, .shard = id, .tier = worker->tier, .listing = listing};
+    struct shard_visits *shard = shard_of(worker, id);
+    struct gc_run run = {.ingester = ingester, .shard = id, .listing = listing};
     struct tide_diag cause = {{0}};
     enum tide_err err, collect_err = TIDE_OK;
     uint32_t version;
@@ -354,9 +326,9 @@ static enum tide_err visit(struct tier_worker *worker, uint32_t id,
 
 /* ---- All shards ---- */
 
-static bool is_due(const struct tier_worker *worker, uint32_t id)
+static bool is_due(const struct history_worker *worker, uint32_t id)
 {
-    const struct tier_shard *shard = atomic_load(&worker->shards[id]);
+    const struct shard_visits *shard = atomic_load(&worker->shards[id]);
 
     if (shard == NULL || atomic_load(&shard->is_following) ||
         tide_clock_mono_ms() >= atomic_load(&shard->visit_ms) ||
@@ -378,9 +350,9 @@ static bool leads(struct tide_ingester *ingester, uint32_t id)
 
 /* Frees what is kept for a shard whose manifests this node no longer writes. A fence stays. But
  * the next leader may learn of one, so this node must compare again if it leads again. */
-static void leave(struct tier_worker *worker, uint32_t id)
+static void leave(struct history_worker *worker, uint32_t id)
 {
-    struct tier_shard *shard = atomic_load(&worker->shards[id]);
+    struct shard_visits *shard = atomic_load(&worker->shards[id]);
 
     if (shard == NULL || atomic_load(&shard->visit_ms) == 0)
         return;
@@ -394,9 +366,9 @@ static void leave(struct tier_worker *worker, uint32_t id)
     pthread_mutex_unlock(&shard->writer.lock);
 }
 
-static void follow(struct tier_worker *worker, uint32_t id)
+static void follow(struct history_worker *worker, uint32_t id)
 {
-    struct tier_shard *shard = shard_of(worker, id);
+    struct shard_visits *shard = shard_of(worker, id);
     struct tide_diag diag = {{0}};
 
     if (shard == NULL)
@@ -416,24 +388,24 @@ static void follow(struct tier_worker *worker, uint32_t id)
     pthread_mutex_unlock(&shard->writer.lock);
 }
 
-static void note_if_failing(const struct tier_worker *worker, uint32_t id)
+static void note_if_failing(const struct history_worker *worker, uint32_t id)
 {
-    const struct tier_shard *shard = atomic_load(&worker->shards[id]);
+    const struct shard_visits *shard = atomic_load(&worker->shards[id]);
 
     if (shard != NULL && atomic_load(&shard->failures) > 0)
         tide_idle_note_busy("shard %u has failed, and will be retried", id);
 }
 
 /* Visits the shards that are due, or all of them for a sweep. sweep may be NULL. */
-static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
+static void visit_shards(struct history_worker *worker, struct sweep *sweep)
 {
     struct tide_ingester *ingester = worker->ingester;
-    const bool followers_write = tide__tier_is_replicated(ingester, worker->tier) &&
-                                 tide__tier_has_manifests(ingester, worker->tier);
+    const bool followers_write =
+        tide__store_is_replicated(ingester) && tide__store_has_manifests(ingester);
     uint64_t restorable_bytes = 0, fenced_count = 0;
 
     for (uint32_t id = 0; id < ingester->shard_count && !ingester->history->stop; id++) {
-        const struct tier_shard *shard;
+        const struct shard_visits *shard;
         enum writer_role role;
 
         if (!leads(ingester, id)) {
@@ -453,38 +425,29 @@ static void visit_shards(struct tier_worker *worker, struct sweep *sweep)
         if (sweep != NULL)
             tide__sweep_shard(sweep, id, atomic_load(&shard->may_delete));
         role = (enum writer_role)atomic_load(&shard->writer.role);
-        atomic_store(&ingester->is_fenced[worker->tier][id],
+        atomic_store(&ingester->is_fenced[id],
                      role == WRITER_READ_ONLY || tide__role_is_fenced(role));
         /* A copy from before a handover still accepts writes, and so needs the alert. */
         fenced_count += tide__role_is_fenced(role) && !tide__history_is_handed_over(ingester, id);
         restorable_bytes += atomic_load(&shard->restorable_bytes);
     }
-    atomic_store(&worker->restorable_bytes, restorable_bytes);
+    tide_metric_set(&restorable, (int64_t)restorable_bytes);
+    tide_metric_set(&fenced, (int64_t)fenced_count);
     atomic_store(&worker->fenced_count, fenced_count);
 }
 
-/* A shard that has no visit uploads nothing if it is new here, and gets no manifest. */
-static void visit_without_sweep(void *worker)
-{
-    visit_shards(worker, NULL);
-}
-
-static void sweep_store(struct tier_worker *worker)
+static void sweep_store(struct history_worker *worker)
 {
     struct tide_ingester *ingester = worker->ingester;
-    struct sweep sweep = {.ingester = ingester,
-                          .tier = worker->tier,
-                          .meanwhile = visit_without_sweep,
-                          .context = worker};
+    struct sweep sweep = {.ingester = ingester};
     struct tide_diag diag = {{0}};
     const enum tide_err err = tide__sweep_begin(&sweep, &ingester->history->stop, &diag);
 
     visit_shards(worker, err == TIDE_OK ? &sweep : NULL);
     if (err == TIDE_OK) {
-        atomic_store(worker->tier == TIER_HOT ? &ingester->history->blocks_missing
-                                              : &ingester->history->cold_blocks_missing,
-                     sweep.missing);
-        atomic_store(&worker->unreferenced, sweep.unreferenced);
+        atomic_store(&worker->blocks_missing, sweep.missing);
+        tide_metric_set(&missing, (int64_t)sweep.missing);
+        tide_metric_set(&unreferenced, (int64_t)sweep.unreferenced);
     } else if (err != TIDE_ERR_CANCELED) {
         tide_log(TIDE_LOG_WARN, "ingester", "failed to list the object store", "error=%s",
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
@@ -494,7 +457,7 @@ static void sweep_store(struct tier_worker *worker)
 
 /* Blocks leave a node some time after their replica, so the sweeps become rarer after each change
  * of the replicas, up to the usual interval. */
-static void sweep_local_manifests(struct tier_worker *worker)
+static void sweep_local_manifests(struct history_worker *worker)
 {
     struct tide_ingester *ingester = worker->ingester;
     uint64_t shards_version;
@@ -514,20 +477,8 @@ static void sweep_local_manifests(struct tier_worker *worker)
                                                                     tide_knobs.sweep_interval_ms);
 }
 
-static void set_metrics(const struct tide_ingester *ingester)
-{
-    const struct tier_worker *hot = &ingester->history->tiers[TIER_HOT];
-    const struct tier_worker *cold = &ingester->history->tiers[TIER_COLD];
-
-    tide_metric_set(&missing, (int64_t)(ingester->history->blocks_missing +
-                                        ingester->history->cold_blocks_missing));
-    tide_metric_set(&unreferenced, (int64_t)(hot->unreferenced + cold->unreferenced));
-    tide_metric_set(&restorable, (int64_t)(hot->restorable_bytes + cold->restorable_bytes));
-    tide_metric_set(&fenced, (int64_t)(hot->fenced_count + cold->fenced_count));
-}
-
 /* Returns whether the store can be used. */
-static bool is_usable(struct tier_worker *worker)
+static bool is_usable(struct history_worker *worker)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
@@ -538,10 +489,9 @@ static bool is_usable(struct tier_worker *worker)
         return false;
     }
     if (now_ms >= worker->renew_ms && !tide__stores_are_read_only(worker->ingester))
-        worker->renew_ms =
-            now_ms + (tide__ownership_renew(worker->ingester, worker->tier, NULL) == TIDE_OK
-                          ? RENEW_MS
-                          : tide_knobs.sweep_interval_ms);
+        worker->renew_ms = now_ms + (tide__ownership_renew(worker->ingester, NULL) == TIDE_OK
+                                         ? RENEW_MS
+                                         : tide_knobs.sweep_interval_ms);
     return true;
 }
 
@@ -567,7 +517,7 @@ static void note_split_failure(struct split_following *splits, enum tide_err err
 
 /* Lets a reader repeat the splits of its store. It also fails while the store cannot be used, when
  * no shard is visited. */
-static void follow_splits(struct tier_worker *worker, bool is_store_usable)
+static void follow_splits(struct history_worker *worker, bool is_store_usable)
 {
     struct tide_ingester *ingester = worker->ingester;
     struct split_following *splits = &worker->splits;
@@ -578,7 +528,7 @@ static void follow_splits(struct tier_worker *worker, bool is_store_usable)
         splits->shard_count == ingester->shard_count)
         return;
     if (is_store_usable)
-        err = tide__follow_splits(ingester, worker->tier, &diag);
+        err = tide__follow_splits(ingester, &diag);
     if (splits->shard_count != ingester->shard_count) { /* A parent may have waited for this. */
         splits->shard_count = ingester->shard_count;
         splits->failures = 0;
@@ -604,26 +554,28 @@ static void attach_without_store(struct tide_ingester *ingester)
 
 static int64_t turn(void *context)
 {
-    struct tier_worker *worker = context;
+    struct history_worker *worker = context;
     struct tide_ingester *ingester = worker->ingester;
     bool is_store_usable;
 
     if (ingester->history->stop)
         return TIDE_WORKER_IDLE;
-    if (tide__tier_store(ingester, worker->tier) == NULL) {
+    if (tide__store(ingester) == NULL) {
         /* A single process gets its store only after its shards are open. */
-        if (worker->tier == TIER_HOT && ingester->replicas != NULL)
+        if (ingester->replicas != NULL)
             attach_without_store(ingester);
         return POLL_MS;
     }
     is_store_usable = is_usable(worker);
     if (!is_store_usable)
         tide_idle_note_busy("the store cannot be used");
-    if (tide__stores_are_read_only(ingester) && worker->tier == tide__shared_tier(ingester))
+    if (tide__stores_are_read_only(ingester))
         follow_splits(worker, is_store_usable);
     if (!is_store_usable)
         return POLL_MS;
-    if (worker->take_over != tide__take_over_epoch(ingester)) {
+    if (worker->take_over != tide__take_over_epoch(ingester) ||
+        worker->generation != tide_objects_generation(ingester->options.objects)) {
+        worker->generation = tide_objects_generation(ingester->options.objects);
         worker->take_over = tide__take_over_epoch(ingester);
         atomic_fetch_add(&worker->replicas.version, 1);
     }
@@ -633,33 +585,24 @@ static int64_t turn(void *context)
     } else {
         visit_shards(worker, NULL);
     }
-    if (worker->tier == TIER_HOT)
-        sweep_local_manifests(worker);
-    set_metrics(ingester);
+    sweep_local_manifests(worker);
     return POLL_MS;
 }
 
 /* ---- Other threads ---- */
 
-enum writer_role tide__history_role(struct tide_ingester *ingester, enum tier tier, uint32_t shard)
-{
-    const enum writer_role hot = role_of(ingester, TIER_HOT, shard);
-
-    return hot == WRITER_ACTIVE ? role_of(ingester, tier, shard) : hot;
-}
-
-bool tide__history_has_split(struct tide_ingester *ingester, enum tier tier, uint32_t id,
+bool tide__history_has_split(struct tide_ingester *ingester, uint32_t id,
                              const struct shard_state *state)
 {
-    const struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);
+    const struct shard_visits *shard = atomic_load(&ingester->history->shards[id]);
     const uint32_t published = shard == NULL ? 0 : atomic_load(&shard->writer.published_child);
 
     return published >= tide__state_last_child(state);
 }
 
-bool tide__history_is_published(struct tide_ingester *ingester, enum tier tier, uint32_t id)
+bool tide__history_is_published(struct tide_ingester *ingester, uint32_t id)
 {
-    const struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);
+    const struct shard_visits *shard = atomic_load(&ingester->history->shards[id]);
 
     return shard != NULL && atomic_load(&shard->writer.published_version) ==
                                 atomic_load(&ingester->history_versions[id]);
@@ -669,7 +612,7 @@ bool tide__history_is_blocked(struct tide_ingester *ingester, uint32_t shard)
 {
     const enum writer_role role = ingester->history == NULL || shard >= TIDE_SHARDS_MAX
                                       ? WRITER_UNKNOWN
-                                      : role_of(ingester, TIER_HOT, shard);
+                                      : tide__history_role(ingester, shard);
 
     return role == WRITER_READ_ONLY || tide__role_is_fenced(role);
 }
@@ -680,12 +623,12 @@ bool tide__history_is_handed_over(struct tide_ingester *ingester, uint32_t shard
     const bool refuses_writes = state != NULL && atomic_load(&state->refuses_writes);
 
     tide__state_unref(state);
-    return refuses_writes && role_of(ingester, TIER_HOT, shard) == WRITER_RELEASED;
+    return refuses_writes && tide__history_role(ingester, shard) == WRITER_RELEASED;
 }
 
 /* Visits a shard again after the races that a moment settles, such as with a split or a change of
  * leaders. These may cancel a step, which a client must not take for the end of its request. */
-static enum tide_err visit_patiently(struct tier_worker *worker, uint32_t id,
+static enum tide_err visit_patiently(struct history_worker *worker, uint32_t id,
                                      struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + AWAIT_MS;
@@ -705,11 +648,10 @@ static enum tide_err visit_patiently(struct tier_worker *worker, uint32_t id,
 
 /* Returns the error for a shard that may not change a store. `err` and `cause` are the result of
  * the visit just before, if there was one. */
-static enum tide_err role_error(struct tide_ingester *ingester, enum tier tier, uint32_t id,
-                                enum tide_err err, const struct tide_diag *cause,
-                                struct tide_diag *diag)
+static enum tide_err role_error(struct tide_ingester *ingester, uint32_t id, enum tide_err err,
+                                const struct tide_diag *cause, struct tide_diag *diag)
 {
-    const enum writer_role role = role_of(ingester, tier, id);
+    const enum writer_role role = tide__history_role(ingester, id);
 
     if (role ==
         WRITER_ACTIVE) /* It knows all that the store has, even if its manifest has failed. */
@@ -718,83 +660,62 @@ static enum tide_err role_error(struct tide_ingester *ingester, enum tier tier, 
         return tide_diag_err(diag, TIDE_ERR_FORBIDDEN,
                              "the object store is read-only here (blocks.read_only)");
     if (tide__role_is_fenced(role) && err != TIDE_ERR_EXISTS)
-        return tide__writer_explain(&shard_of(&ingester->history->tiers[tier], id)->writer, diag);
+        return tide__writer_explain(&shard_of(ingester->history, id)->writer, diag);
     if (tide__role_is_fenced(role)) /* Its takeover was refused. */
         return tide_diag_err(diag, TIDE_ERR_FENCED, "%s", cause->text);
     return tide_diag_err(diag, err == TIDE_OK ? TIDE_ERR_NOT_LEADER : err, "%s", cause->text);
 }
 
 /* A fenced shard looks again, because its operator may just have asked for a takeover. */
-static enum tide_err check_role(struct tide_ingester *ingester, enum tier tier, uint32_t id,
-                                struct tide_diag *diag)
+static enum tide_err check_role(struct tide_ingester *ingester, uint32_t id, struct tide_diag *diag)
 {
-    const enum writer_role role = role_of(ingester, tier, id);
+    const enum writer_role role = tide__history_role(ingester, id);
     struct tide_diag cause = {{0}};
     enum tide_err err = TIDE_OK;
 
     if (role == WRITER_UNKNOWN || tide__role_is_fenced(role))
-        err = visit_patiently(&ingester->history->tiers[tier], id, &cause);
-    return role_error(ingester, tier, id, err, &cause, diag);
+        err = visit_patiently(ingester->history, id, &cause);
+    return role_error(ingester, id, err, &cause, diag);
 }
 
-enum tide_err tide__history_check_writer(struct tide_ingester *ingester, enum tier tier,
-                                         uint32_t shard, struct tide_diag *diag)
+enum tide_err tide__history_check_writer(struct tide_ingester *ingester, uint32_t shard,
+                                         struct tide_diag *diag)
 {
-    enum tide_err err;
-
     if (ingester->history == NULL)
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "there is no object store (blocks.store)");
-    if (shard >= ingester->shard_count)
-        return TIDE_ERR_NOT_LEADER;
-    err = check_role(ingester, TIER_HOT, shard, diag);
-    return err == TIDE_OK && tier == TIER_COLD ? check_role(ingester, TIER_COLD, shard, diag) : err;
+    return shard < ingester->shard_count ? check_role(ingester, shard, diag) : TIDE_ERR_NOT_LEADER;
 }
 
-static enum tide_err check_compared(struct tide_ingester *ingester, enum tier tier, uint32_t shard,
-                                    struct tide_diag *diag)
+enum tide_err tide__history_check_current(struct tide_ingester *ingester, uint32_t shard,
+                                          struct tide_diag *diag)
 {
-    return tide__stores_are_read_only(ingester) ? TIDE_OK : check_role(ingester, tier, shard, diag);
-}
-
-enum tide_err tide__history_check_current(struct tide_ingester *ingester, enum tier tier,
-                                          uint32_t shard, struct tide_diag *diag)
-{
-    enum tide_err err;
-
-    if (ingester->history == NULL || shard >= ingester->shard_count)
-        return TIDE_OK;
-    err = check_compared(ingester, TIER_HOT, shard, diag);
-    /* The cold store has news only if the hot one is rolled back together with the shard. */
-    if (err != TIDE_OK || tier == TIER_HOT || !tide__tier_is_private(ingester, TIER_HOT) ||
-        role_of(ingester, TIER_COLD, shard) == WRITER_ACTIVE ||
+    if (ingester->history == NULL || shard >= ingester->shard_count ||
         tide__stores_are_read_only(ingester))
-        return err;
-    /* An empty mount point must not be taken for a store without manifests. */
-    err = tide__ownership_check(ingester, TIER_COLD, diag);
-    return err == TIDE_OK ? check_compared(ingester, TIER_COLD, shard, diag) : err;
+        return TIDE_OK;
+    return check_role(ingester, shard, diag);
 }
 
-enum tide_err tide__history_sync(struct tide_ingester *ingester, enum tier tier, uint32_t shard,
+enum tide_err tide__history_sync(struct tide_ingester *ingester, uint32_t shard,
                                  struct tide_diag *diag)
 {
-    enum tide_err err = tide__history_check_writer(ingester, tier, shard, diag);
+    enum tide_err err = tide__history_check_writer(ingester, shard, diag);
 
     if (err == TIDE_OK)
-        err = visit_patiently(&ingester->history->tiers[tier], shard, diag);
-    return err == TIDE_OK ? tide__history_check_writer(ingester, tier, shard, diag) : err;
+        err = visit_patiently(ingester->history, shard, diag);
+    return err == TIDE_OK ? tide__history_check_writer(ingester, shard, diag) : err;
 }
 
 enum tide_err tide__history_await(struct tide_ingester *ingester, uint32_t id,
                                   struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + AWAIT_MS;
-    struct tier_worker *worker;
-    struct tier_shard *shard;
+    struct history_worker *worker;
+    struct shard_visits *shard;
     uint32_t version;
 
-    if (ingester->history == NULL || !tide__tier_has_manifests(ingester, TIER_HOT))
+    if (ingester->history == NULL || !tide__store_has_manifests(ingester))
         return TIDE_OK;
-    worker = &ingester->history->tiers[TIER_HOT];
+    worker = ingester->history;
     shard = shard_of(worker, id);
     version = atomic_load(&ingester->history_versions[id]);
     tide_worker_wake(worker->thread);
@@ -804,37 +725,31 @@ enum tide_err tide__history_await(struct tide_ingester *ingester, uint32_t id,
            atomic_load(&worker->check_err) == TIDE_OK && atomic_load(&shard->failures) == 0 &&
            leads(ingester, id) && tide_clock_mono_ms() < until_ms)
         tide_clock_sleep_ms(AWAIT_POLL_MS);
-    if (shard != NULL && tide__role_is_fenced(role_of(ingester, TIER_HOT, id)))
+    if (shard != NULL && tide__role_is_fenced(tide__history_role(ingester, id)))
         return tide__writer_explain(&shard->writer, diag);
     return TIDE_OK;
 }
 
 void tide__history_purge_manifests(struct tide_ingester *ingester, uint32_t id)
 {
-    for (enum tier tier = 0; tier < TIERS; tier++) {
-        struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);
+    struct shard_visits *shard = atomic_load(&ingester->history->shards[id]);
 
-        if (shard == NULL)
-            continue;
-        pthread_mutex_lock(&shard->writer.lock);
-        /* The purged blocks have to go first, and then a snapshot without their tombstones comes.
-         */
-        shard->writer.purged_until_ms = tide_clock_mono_ms() + PURGE_MS;
-        pthread_mutex_unlock(&shard->writer.lock);
-    }
+    if (shard == NULL)
+        return;
+    pthread_mutex_lock(&shard->writer.lock);
+    /* The purged blocks have to go first, and then a snapshot without their tombstones comes. */
+    shard->writer.purged_until_ms = tide_clock_mono_ms() + PURGE_MS;
+    pthread_mutex_unlock(&shard->writer.lock);
 }
 
 /* Returns whether a reader has given up on a shard that this node leads. */
 static bool cannot_follow(struct tide_ingester *ingester, uint32_t id)
 {
-    for (enum tier tier = 0; ingester->history != NULL && tier < TIERS; tier++) {
-        const struct tier_shard *shard = atomic_load(&ingester->history->tiers[tier].shards[id]);
-        const uint32_t count = shard == NULL ? 0 : atomic_load(&shard->failures);
+    const struct shard_visits *shard =
+        ingester->history == NULL ? NULL : atomic_load(&ingester->history->shards[id]);
+    const uint32_t count = shard == NULL ? 0 : atomic_load(&shard->failures);
 
-        if (count >= READER_FAILURES_MAX || (count > 0 && atomic_load(&shard->is_refused)))
-            return true;
-    }
-    return false;
+    return count >= READER_FAILURES_MAX || (count > 0 && atomic_load(&shard->is_refused));
 }
 
 /* Returns whether a reader has given up on the store as a whole. */
@@ -845,7 +760,7 @@ static bool cannot_follow_splits(struct tide_ingester *ingester)
 
     if (ingester->history == NULL)
         return false;
-    splits = &ingester->history->tiers[tide__shared_tier(ingester)].splits;
+    splits = &ingester->history->splits;
     since_ms = atomic_load(&splits->failing_since_ms);
     return atomic_load(&splits->is_refused) ||
            (since_ms != 0 && tide_clock_mono_ms() - since_ms >= READER_FAILING_MS_MAX);
@@ -856,11 +771,10 @@ enum tide_err tide_ingester_check_history(struct tide_ingester *ingester, struct
     const bool is_reader = tide__stores_are_read_only(ingester);
 
     /* What it takes would never be stored, and its answers lack what the writer has. */
-    for (enum tier tier = 0; ingester->history != NULL && tier < TIERS; tier++)
-        if (atomic_load(&ingester->history->tiers[tier].fenced_count) > 0)
-            return tide_diag_err(diag, TIDE_ERR_CONFLICT,
-                                 "is not ready: it is fenced, because another installation has "
-                                 "changed its store (docs/how-to/disaster-recovery.md)");
+    if (ingester->history != NULL && atomic_load(&ingester->history->fenced_count) > 0)
+        return tide_diag_err(diag, TIDE_ERR_CONFLICT,
+                             "is not ready: it is fenced, because another installation has "
+                             "changed its store (docs/how-to/disaster-recovery.md)");
     if (is_reader && cannot_follow_splits(ingester))
         return tide_diag_err(diag, TIDE_ERR_CONFLICT,
                              "is not ready: it cannot follow the object store, and its log says "
@@ -891,62 +805,52 @@ enum tide_err tide_ingester_check_history(struct tide_ingester *ingester, struct
 
 void tide__history_sweep_soon(struct tide_ingester *ingester)
 {
-    for (enum tier tier = 0; ingester->history != NULL && tier < TIERS; tier++)
-        atomic_store(&ingester->history->tiers[tier].sweep_ms, 0);
+    if (ingester->history != NULL)
+        atomic_store(&ingester->history->sweep_ms, 0);
 }
 
 /* ---- Life ---- */
 
 struct store_health tide__history_health(const struct tide_ingester *ingester)
 {
-    const struct history_workers *history = ingester->history;
+    const struct history_worker *history = ingester->history;
 
     if (history == NULL)
         return (struct store_health){.err = TIDE_OK};
     return (struct store_health){
         .err = (enum tide_err)atomic_load_explicit(&history->store_err, memory_order_relaxed),
-        .blocks_missing =
-            atomic_load_explicit(&history->blocks_missing, memory_order_relaxed) +
-            atomic_load_explicit(&history->cold_blocks_missing, memory_order_relaxed)};
+        .blocks_missing = atomic_load_explicit(&history->blocks_missing, memory_order_relaxed)};
 }
 
 enum tide_err tide__history_new(struct tide_ingester *ingester, writer_preparation prepare)
 {
+    struct history_worker *worker;
+
     if (ingester->options.objects == NULL)
         return TIDE_OK;
-    ingester->history = tide_mem_new(sizeof(*ingester->history));
-    if (ingester->history == NULL)
+    worker = ingester->history = tide_mem_new(sizeof(*worker));
+    if (worker == NULL)
         return TIDE_ERR_NO_MEMORY;
-    ingester->history->prepare = prepare;
-    for (enum tier tier = 0; tier < TIERS; tier++) {
-        struct tier_worker *worker = &ingester->history->tiers[tier];
-
-        worker->ingester = ingester;
-        worker->tier = tier;
-        worker->check_err = TIDE_ERR_UNAVAILABLE;
-        worker->replicas.ingester = ingester;
-        worker->replicas.tier = tier;
-        pthread_mutex_init(&worker->replicas.lock, NULL);
-    }
+    worker->ingester = worker->replicas.ingester = ingester;
+    worker->prepare = prepare;
+    worker->check_err = TIDE_ERR_UNAVAILABLE;
+    pthread_mutex_init(&worker->replicas.lock, NULL);
     return TIDE_OK;
 }
 
 enum tide_err tide__history_start(struct tide_ingester *ingester)
 {
+    struct history_worker *worker = ingester->history;
     const int64_t now_ms = tide_clock_mono_ms();
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
-    for (enum tier tier = 0; ingester->history != NULL && err == TIDE_OK && tier < TIERS; tier++) {
-        struct tier_worker *worker = &ingester->history->tiers[tier];
-
-        worker->renew_ms = now_ms + tide_knobs.sweep_interval_ms;
-        /* The store may be starting too, so the first check comes a little later. */
-        worker->check_ms = worker->sweep_ms = now_ms + POLL_MS;
-        err = tide_worker_new(turn, worker, 1, &worker->thread);
-        tide_worker_watch(worker->thread,
-                          tier == TIER_HOT ? "manifests and garbage collection"
-                                           : "manifests and garbage collection of the cold store");
-    }
+    if (worker == NULL)
+        return TIDE_OK;
+    worker->renew_ms = now_ms + tide_knobs.sweep_interval_ms;
+    /* The store may be starting too, so the first check comes a little later. */
+    worker->check_ms = worker->sweep_ms = now_ms + POLL_MS;
+    err = tide_worker_new(turn, worker, 1, &worker->thread);
+    tide_worker_watch(worker->thread, "manifests and garbage collection");
     return err;
 }
 
@@ -955,28 +859,27 @@ void tide__history_stop(struct tide_ingester *ingester)
     if (ingester->history == NULL)
         return;
     ingester->history->stop = true;
-    for (enum tier tier = 0; tier < TIERS; tier++)
-        tide_worker_stop(ingester->history->tiers[tier].thread);
+    tide_worker_stop(ingester->history->thread);
 }
 
 void tide__history_free(struct tide_ingester *ingester)
 {
-    for (enum tier tier = 0; ingester->history != NULL && tier < TIERS; tier++) {
-        struct tier_worker *worker = &ingester->history->tiers[tier];
+    struct history_worker *worker = ingester->history;
 
-        tide_worker_free(worker->thread);
-        pthread_mutex_destroy(&worker->replicas.lock);
-        for (uint32_t id = 0; id < TIDE_SHARDS_MAX; id++) {
-            struct tier_shard *shard = worker->shards[id];
+    if (worker == NULL)
+        return;
+    tide_worker_free(worker->thread);
+    pthread_mutex_destroy(&worker->replicas.lock);
+    for (uint32_t id = 0; id < TIDE_SHARDS_MAX; id++) {
+        struct shard_visits *shard = worker->shards[id];
 
-            if (shard == NULL)
-                continue;
-            tide__writer_end_chain(&shard->writer);
-            tide__existence_cache_clear(&shard->writer.existence);
-            pthread_mutex_destroy(&shard->writer.lock);
-            tide_mem_free(shard);
-        }
+        if (shard == NULL)
+            continue;
+        tide__writer_end_chain(&shard->writer);
+        tide__existence_cache_clear(&shard->writer.existence);
+        pthread_mutex_destroy(&shard->writer.lock);
+        tide_mem_free(shard);
     }
-    tide_mem_free(ingester->history);
+    tide_mem_free(worker);
     ingester->history = NULL;
 }

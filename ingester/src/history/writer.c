@@ -23,9 +23,9 @@
 #include <stdio.h>
 
 TIDE_COUNTER(written, "tide_ingester_manifests_written_total", "",
-             "Manifests written to the object stores.");
+             "Manifests written to the object store.");
 TIDE_COUNTER(written_bytes, "tide_ingester_manifest_written_bytes_total", "",
-             "Bytes of the manifests written to the object stores.");
+             "Bytes of the manifests written to the object store.");
 
 /* A takeover declares, adopts, writes and confirms. More rounds mean that another copy interferes.
  */
@@ -45,21 +45,30 @@ struct comparison {
     struct writer_candidate candidate;
     struct writer_decision decision;
     bool is_replicated; /* The store is the folder of this node. */
+    bool is_tiering;    /* It is tiering.store. */
     bool is_follower;
+    uint64_t generation; /* That of the store. */
     struct tide_diag *diag;
 };
 
 static void read_state(struct comparison *comparison)
 {
-    struct last_manifest last[TIERS];
-
-    comparison->incarnation = tide__state_last_manifests(comparison->state, last);
-    comparison->known = last[comparison->writer->tier];
+    comparison->incarnation = tide__known_manifest(comparison->state, comparison->store,
+                                                   &comparison->manifests, &comparison->known);
 }
 
 static const struct tide_manifest_object *newest_of(const struct comparison *comparison)
 {
     return tide_manifests_last(&comparison->manifests);
+}
+
+/* A migration changes the address of the store at any time. The numbers of its manifests must not
+ * be compared with those of another one, or be written there. */
+static enum tide_err check_same_store(const struct comparison *comparison)
+{
+    struct tide_objects *objects = comparison->writer->ingester->options.objects;
+
+    return comparison->generation == tide_objects_generation(objects) ? TIDE_OK : TIDE_ERR_CONFLICT;
 }
 
 static bool has_foreign(const struct comparison *comparison)
@@ -82,8 +91,8 @@ void tide__writer_end_chain(struct manifest_writer *writer)
 /* After a crash, the flusher removes the files with this prefix. */
 static const char *temp_path(const struct manifest_writer *writer, char out[PATH_BYTES])
 {
-    snprintf(out, PATH_BYTES, "%s/archive/shard-%u-manifest-%d", writer->ingester->data_dir,
-             writer->shard, (int)writer->tier);
+    snprintf(out, PATH_BYTES, "%s/archive/shard-%u-manifest", writer->ingester->data_dir,
+             writer->shard);
     return out;
 }
 
@@ -93,8 +102,7 @@ static enum tide_err put_record(const struct comparison *comparison)
                                               comparison->candidate.id};
     char path[PATH_BYTES];
     /* The store may have been changed in the configuration since the last check. */
-    const enum tide_err err = tide__ownership_check(comparison->writer->ingester,
-                                                    comparison->writer->tier, comparison->diag);
+    const enum tide_err err = tide__ownership_check(comparison->writer->ingester, comparison->diag);
 
     if (err != TIDE_OK)
         return err;
@@ -151,6 +159,7 @@ static enum tide_err describe(const struct comparison *comparison, struct tide_b
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     description.identity_seed = comparison->writer->ingester->identity_seed;
+    description.is_of_tiering_store = comparison->is_tiering;
     copy_cluster_settings(comparison->writer, &settings);
     description.cluster_settings = tide_proto_bytes(tide_buf_view(&settings));
     out->failed = settings.failed;
@@ -219,16 +228,16 @@ static enum tide_err begin_chain(const struct comparison *comparison, struct tid
     struct manifest_writer *writer = comparison->writer;
     const struct tide_manifest_object *newest = newest_of(comparison);
     /* Without its own chain, this may be another store, such as an empty mount point. */
-    enum tide_err err =
-        is_intact(comparison) || comparison->is_replicated
-            ? TIDE_OK
-            : tide__ownership_check(writer->ingester, writer->tier, comparison->diag);
+    enum tide_err err = is_intact(comparison) || comparison->is_replicated
+                            ? TIDE_OK
+                            : tide__ownership_check(writer->ingester, comparison->diag);
 
     if (err == TIDE_OK)
         err = check_children(comparison);
     if (err == TIDE_OK)
         err = tide_random_bytes(&out->chain, sizeof(out->chain), comparison->diag);
-    out->number = comparison->known.id.number + (comparison->is_follower ? 0 : 1);
+    out->number = tide_max_u64(comparison->known.id.number, comparison->known.hot_id.number) +
+                  (comparison->is_follower ? 0 : 1);
     if (newest != NULL && newest->id.number >= out->number) {
         TIDE_CODE_PROBE("manifest: a chain begins after a foreign number");
         out->number = newest->id.number + 1;
@@ -265,7 +274,8 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
 
     TIDE_ASSERT(comparison->is_replicated || tide_manifest_epoch(id) == comparison->decision.epoch);
     last.catalog_index = changes->catalog_index;
-    tide__last_manifest_to_message(writer->tier, &last, &item);
+    tide__last_manifest_to_message(&last, &item);
+    item.message.ends_cold_store = comparison->is_tiering;
     history__manifest__init(&manifest);
     manifest.format_level = tide_format();
     manifest.program = (char *)(uintptr_t)tide_format_program_version();
@@ -278,10 +288,14 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
     if (!comparison->is_follower)
         err = tide__history_propose(writer->ingester, writer->shard, TIDE__ITEM_LAST_MANIFEST,
                                     &item.message);
+    if (err == TIDE_OK)
+        err = check_same_store(comparison);
     if (err == TIDE_OK && !comparison->is_replicated && comparison->manifests.count == 0)
         err = tide_manifest_pointer_put(comparison->store, &none, path, comparison->diag);
     if (err == TIDE_OK)
         err = tide_manifest_put(comparison->store, &manifest, path, &bytes, comparison->diag);
+    if (err == TIDE_OK)
+        err = check_same_store(comparison);
     /* The other replicas on the ingesters' disks have manifests of their own, and need no pointer.
      */
     if (err == TIDE_OK && !comparison->is_replicated)
@@ -335,7 +349,7 @@ static bool needs_snapshot(const struct comparison *comparison, struct tide_slic
  * writer runs, and it puts the store ahead of any snapshot of a volume that is some minutes old. */
 static bool needs_heartbeat(const struct manifest_writer *writer)
 {
-    return writer->tier == tide__shared_tier(writer->ingester) &&
+    return !tide__store_is_private(writer->ingester) &&
            tide_clock_mono_ms() >= writer->heartbeat_due_ms;
 }
 
@@ -352,7 +366,7 @@ static enum tide_err write_manifest(const struct comparison *comparison)
     if (err == TIDE_OK && is_snapshot)
         err = begin_chain(comparison, &id);
     if (err == TIDE_OK)
-        err = tide__history_diff(&writer->published, comparison->state, writer->tier, &changes);
+        err = tide__history_diff(&writer->published, comparison->state, &changes);
     if (!is_snapshot)
         description.len = 0;
     if (err == TIDE_OK && !is_snapshot && !comparison->is_follower && !needs_heartbeat(writer) &&
@@ -365,17 +379,9 @@ static enum tide_err write_manifest(const struct comparison *comparison)
     return err;
 }
 
-struct publication {
-    const struct manifest_writer *writer;
-    bool is_hot_private;
-};
-
-static void note_published_marks(void *context, const struct shard_state *state)
+static void note_published_marks(void *published, const struct shard_state *state)
 {
-    const struct publication *publication = context;
-
-    tide__gc_note_published(&publication->writer->published, publication->writer->tier,
-                            publication->is_hot_private, &state->marked);
+    tide__gc_note_published(published, &state->marked);
 }
 
 /* Returns the number of the oldest manifest that stays. A repair can fall back on earlier chains,
@@ -434,10 +440,10 @@ enum tide_err tide__writer_explain(const struct manifest_writer *writer, struct 
         cause = "it was handed over";
     return tide_diag_err(
         diag, TIDE_ERR_FENCED,
-        "shard %u is fenced, and changes nothing in %s: %s. If this installation "
+        "shard %u is fenced, and changes nothing in its store: %s. If this installation "
         "is to be the writer, stop any other one, and %s blocks.take_over=%u "
         "(docs/how-to/disaster-recovery.md)",
-        writer->shard, writer->tier == TIER_HOT ? "blocks.store" : "tiering.store", cause,
+        writer->shard, cause,
         writer->ingester->replicas == NULL ? "restart with --set" : "run tidemark cluster set",
         atomic_load(&writer->next_epoch));
 }
@@ -467,7 +473,7 @@ static enum tide_err adopt(struct comparison *comparison)
 {
     struct manifest_writer *writer = comparison->writer;
     const struct adoption adoption = {writer->ingester, writer->shard, comparison->state,
-                                      writer->tier, &writer->existence};
+                                      &writer->existence};
     const enum tide_err err = comparison->manifests.count > 0
                                   ? tide__adopt(&adoption, &comparison->manifests, comparison->diag)
                                   : tide__adopt_ancestor(&adoption, comparison->diag);
@@ -528,14 +534,11 @@ static enum tide_err check_takeover(const struct comparison *comparison)
     return err;
 }
 
-static enum tide_err declare_takeover(const struct comparison *comparison,
-                                      const struct writer_step *step)
+static enum tide_err declare_takeover(const struct comparison *comparison)
 {
     struct tide_writer_status before;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = check_takeover(comparison);
 
-    if (step->may_adopt)
-        err = check_takeover(comparison);
     if (err == TIDE_OK)
         err = tide_writer_status_read(comparison->store, &before, comparison->diag);
     if (err == TIDE_OK)
@@ -548,8 +551,7 @@ static enum tide_err declare_takeover(const struct comparison *comparison,
                  ? "took over the object store from a writer that was active lately; if that still "
                    "runs, it is fenced now, and keeps the samples that it has not flushed"
                  : "took over the object store",
-             "store=%s epoch=%u writer=%016llx last_active_minutes_ago=%lld",
-             comparison->writer->tier == TIER_HOT ? "hot" : "cold", comparison->decision.epoch,
+             "epoch=%u writer=%016llx last_active_minutes_ago=%lld", comparison->decision.epoch,
              (unsigned long long)comparison->candidate.id,
              (long long)((tide_clock_wall_ms() - before.active_ms) / 60000));
     return TIDE_OK;
@@ -588,13 +590,10 @@ static enum tide_err handle_salvaged(struct comparison *comparison)
 /* Sets the decision from the listing and from the state. */
 static void decide(struct comparison *comparison, const struct writer_step *step)
 {
-    struct last_manifest last[TIERS];
     struct writer_facts facts;
 
     read_state(comparison);
-    (void)tide__state_last_manifests(comparison->state, last);
-    facts = tide__writer_facts(&comparison->candidate, comparison->writer->tier, last,
-                               &comparison->manifests);
+    facts = tide__writer_facts(&comparison->candidate, &comparison->known, &comparison->manifests);
     facts.is_other_shard_fenced = step->is_other_shard_fenced;
     comparison->decision = tide__writer_decide(&facts);
 }
@@ -606,6 +605,7 @@ static enum tide_err compare(struct comparison *comparison, const struct writer_
     struct manifest_writer *writer = comparison->writer;
     enum tide_err err = TIDE_OK;
 
+    comparison->is_tiering = tide_objects_keep_ms(comparison->store) > 0;
     tide__state_unref(comparison->state);
     comparison->state = NULL;
     comparison->manifests.count = 0;
@@ -617,6 +617,8 @@ static enum tide_err compare(struct comparison *comparison, const struct writer_
                                     &comparison->manifests, comparison->diag);
     if (err != TIDE_OK)
         return err;
+    if (check_same_store(comparison) != TIDE_OK)
+        return TIDE_ERR_CONFLICT;
     comparison->state = tide__history_led_state(writer->ingester, writer->shard);
     if (comparison->state == NULL)
         return TIDE_ERR_NOT_LEADER;
@@ -646,14 +648,14 @@ static enum tide_err compare(struct comparison *comparison, const struct writer_
     return tide__state_is_retired(comparison->state) ? TIDE_ERR_CONFLICT : TIDE_OK;
 }
 
-static enum tide_err step_as_reader(struct comparison *comparison, const struct writer_step *step)
+static enum tide_err step_as_reader(struct comparison *comparison)
 {
     char name[TIDE_MANIFEST_NAME_BYTES];
     enum tide_err err;
 
     atomic_store(&comparison->writer->role, WRITER_READ_ONLY);
     tide__writer_end_chain(comparison->writer);
-    if (!has_foreign(comparison) || !step->may_adopt)
+    if (!has_foreign(comparison))
         return TIDE_OK;
     err = adopt(comparison);
     if (err == TIDE_OK && has_foreign(comparison))
@@ -666,12 +668,11 @@ static enum tide_err step_as_reader(struct comparison *comparison, const struct 
 /* Lets garbage collection act on the manifests of a writer that has been confirmed. */
 static enum tide_err finish(const struct comparison *comparison)
 {
-    struct publication publication = {
-        comparison->writer, tide__tier_is_private(comparison->writer->ingester, TIER_HOT)};
-
+    if (tide__store_awaits_blocks(comparison->writer->ingester))
+        return TIDE_OK;
     if (comparison->writer->last.number == 0) /* The leader has changed twice meanwhile. */
         return TIDE_ERR_CONFLICT;
-    tide__state_read(comparison->state, note_published_marks, &publication);
+    tide__state_read(comparison->state, note_published_marks, &comparison->writer->published);
     prune(comparison);
     return TIDE_OK;
 }
@@ -691,29 +692,13 @@ static enum tide_err step_on_own_disks(struct comparison *comparison)
     return err == TIDE_OK || err == TIDE_END ? finish(comparison) : err;
 }
 
-/* Returns whether the cold store has the WAL archive, but not the earlier manifests of the shard.
- * Then it is another store, and lacks the earlier segments, too. A migration of the hot store says
- * so itself. */
-static bool has_changed_archive_store(const struct comparison *comparison)
-{
-    const struct manifest_writer *writer = comparison->writer;
-    /* A manifest is logged before it is stored, so its number alone does not say that. */
-    const bool has_stored = comparison->known.stored_number > 0 || writer->last.number > 0;
-
-    return writer->tier == TIER_COLD && tide__archive_tier(writer->ingester) == TIER_COLD &&
-           comparison->manifests.count == 0 && has_stored;
-}
-
 static enum tide_err activate(const struct comparison *comparison, const struct writer_step *step)
 {
     struct manifest_writer *writer = comparison->writer;
-    const struct tide_manifest_object *newest = newest_of(comparison);
     const struct new_writer new_writer = {.ingester = writer->ingester,
                                           .shard = writer->shard,
                                           .state = comparison->state,
-                                          .tier = writer->tier,
-                                          .epoch = comparison->decision.epoch,
-                                          .manifest_ms = newest == NULL ? 0 : newest->modified_ms};
+                                          .epoch = comparison->decision.epoch};
     const enum tide_err err = step->prepare(&new_writer, comparison->diag);
 
     if (err == TIDE_OK)
@@ -726,15 +711,14 @@ static enum tide_err act(struct comparison *comparison, const struct writer_step
                          bool *has_written)
 {
     const struct writer_decision decision = comparison->decision;
-    struct manifest_writer *writer = comparison->writer;
 
     if (decision.action == WRITER_DECLARE && decision.is_takeover)
-        return declare_takeover(comparison, step);
-    if (decision.action == WRITER_ADOPT && step->may_adopt && comparison->manifests.count > 0)
+        return declare_takeover(comparison);
+    if (decision.action == WRITER_ADOPT && comparison->manifests.count > 0)
         return adopt(comparison);
     /* Another writer may have had the keys of a shard that it did not know, and a repair may have
      * given up its blocks. */
-    if (decision.is_takeover && step->may_adopt && comparison->manifests.count == 0 &&
+    if (decision.is_takeover && comparison->manifests.count == 0 &&
         comparison->known.origin == MANIFEST_WRITTEN) {
         const enum tide_err err = adopt(comparison);
 
@@ -750,15 +734,9 @@ static enum tide_err act(struct comparison *comparison, const struct writer_step
     }
     if (decision.action == WRITER_DECLARE)
         return put_record(comparison);
-    if (*has_written)
+    if (*has_written || tide__store_awaits_blocks(comparison->writer->ingester))
         return TIDE_END;
     *has_written = true;
-    if (has_changed_archive_store(comparison)) {
-        const enum tide_err err = tide__history_lose_archive(writer->ingester, writer->shard);
-
-        if (err != TIDE_OK)
-            return err;
-    }
     return write_manifest(comparison);
 }
 
@@ -792,22 +770,21 @@ static enum tide_err step_as_writer(struct comparison *comparison, const struct 
 static struct comparison comparison_of(struct manifest_writer *writer, struct tide_diag *diag)
 {
     return (struct comparison){.writer = writer,
-                               .store = tide__tier_manifest_store(writer->ingester, writer->tier),
-                               .is_replicated =
-                                   tide__tier_is_replicated(writer->ingester, writer->tier),
+                               .generation =
+                                   tide_objects_generation(writer->ingester->options.objects),
+                               .store = tide__manifest_store(writer->ingester),
+                               .is_replicated = tide__store_is_replicated(writer->ingester),
                                .diag = diag};
 }
 
 enum tide_err tide__writer_step(struct manifest_writer *writer, const struct writer_step *step,
                                 struct tide_diag *diag)
 {
-    struct tide_objects *objects = writer->ingester->options.objects;
-    const uint64_t generation = tide_objects_generation(objects);
     struct comparison comparison = comparison_of(writer, diag);
     enum tide_err err = comparison.store == NULL ? TIDE_ERR_CONFLICT : compare(&comparison, step);
 
     if (err == TIDE_OK && tide__stores_are_read_only(writer->ingester))
-        err = step_as_reader(&comparison, step);
+        err = step_as_reader(&comparison);
     else if (err == TIDE_OK && comparison.is_replicated)
         err = step_on_own_disks(&comparison);
     else if (err == TIDE_OK)
@@ -815,7 +792,7 @@ enum tide_err tide__writer_step(struct manifest_writer *writer, const struct wri
     tide__state_unref(comparison.state);
     tide_mem_free(comparison.manifests.list);
     /* A migration has begun during the step. The peer store, for one, refuses manifests. */
-    if (err == TIDE_ERR_INVALID && generation != tide_objects_generation(objects))
+    if (err == TIDE_ERR_INVALID && check_same_store(&comparison) != TIDE_OK)
         return TIDE_ERR_CONFLICT;
     return err;
 }

@@ -14,7 +14,7 @@
 
 struct repair_run {
     struct inventory *inventory;
-    struct tide_objects *store; /* That of the inventory's tier, but writable. */
+    struct tide_objects *store; /* That of the inventory, but writable. */
     uint32_t epoch;
     char path[PATH_BYTES];
     /* This was the highest index of all shards before any block was rewritten. */
@@ -45,11 +45,6 @@ static enum tide_err store_rewritten(void *context, const struct tide_block_entr
     struct tide_block_name name;
     enum tide_err err = tide_block_name_new(&entry, &name, diag);
 
-    if (err == TIDE_OK && run->inventory->tier == TIER_COLD) {
-        const struct tide_block_name hot = name;
-
-        err = tide_block_name_cold(hot.text, &name, diag);
-    }
     if (err == TIDE_OK)
         err = tide_objects_put(run->store, name.text, path, diag);
     (void)unlink(path);
@@ -163,6 +158,7 @@ static void describe(const struct inventory *inventory, uint32_t id, struct tide
     repaired.number = last_written_number(&inventory->shards[id]);
     if (!inventory->holds_backups && !inventory->is_of_ingester)
         description.repaired = &repaired;
+    description.is_of_tiering_store = inventory->options->store.keep_ms > 0;
     description.identity_seed = inventory->identity_seed;
     description.settings = settings_of(inventory, id);
     if (own != NULL)
@@ -277,8 +273,6 @@ static enum tide_err claim_store(const struct repair_run *run, struct tide_diag 
     struct tide_objects_claim claim = {inventory->identity_seed, inventory->claim.store_id};
     enum tide_err err = TIDE_OK;
 
-    if (inventory->tier == TIER_COLD)
-        claim.store_id = TIDE__COLD_STORE_ID;
     while (err == TIDE_OK && claim.store_id == 0)
         err = tide_random_bytes(&claim.store_id, sizeof(claim.store_id), diag);
     return err == TIDE_OK ? tide_objects_claim(run->store, &claim, run->path, diag) : err;
@@ -317,7 +311,7 @@ static enum tide_err repair_folder(const struct repair_run *run, struct tide_dia
 enum tide_err tide__plan_apply(struct inventory *inventory, struct tide_diag *diag)
 {
     const struct tide_offline_options *options = inventory->options;
-    struct tide_objects_options place = inventory->tier == TIER_HOT ? options->hot : options->cold;
+    struct tide_objects_options place = options->store;
     struct repair_run run = {.inventory = inventory, .epoch = inventory->writer.epoch + 1};
     enum tide_err err = TIDE_OK;
 

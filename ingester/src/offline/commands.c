@@ -137,9 +137,6 @@ static void print_caveats(const struct inventory *inventory)
 {
     FILE *out = inventory->options->out;
 
-    if (inventory->tier == TIER_COLD && !tide__inventory_is_second(inventory))
-        fputs("Only tiering.store has a history. Blocks that had not moved there do not count.\n",
-              out);
     if (inventory->damage_count > 0 && inventory->writer.may_be_running &&
         !inventory->holds_backups)
         fputs("The writer may still be running. Objects that it changes meanwhile can seem missing "
@@ -147,77 +144,27 @@ static void print_caveats(const struct inventory *inventory)
               out);
 }
 
-/* A check or a change goes through the first store with a history, and perhaps the cold one. */
-struct pass {
-    struct tide_offline_options options;
-    bool has_faults;    /* This pass or the one before has found something to change. */
-    bool has_next;      /* The cold store is still to come. */
-    uint32_t take_over; /* This epoch is above those of all stores so far. */
-};
-
-static void end_pass(struct pass *pass, struct inventory *inventory)
-{
-    pass->has_next = inventory->tier == TIER_HOT && pass->options.is_hot_private &&
-                     pass->options.cold.url != NULL && !inventory->holds_backups;
-    tide__inventory_close(inventory);
-}
-
-/* Returns false if there is no further pass. */
-static bool begin_next_pass(struct pass *pass)
-{
-    if (!pass->has_next)
-        return false;
-    pass->options.hot.url = NULL;
-    fputs("\ntiering.store has manifests of its own:\n", pass->options.out);
-    return true;
-}
-
-/* Returns TIDE_END if the second pass finds a cold store that is still empty. */
-static enum tide_err open_inventory(const struct pass *pass, struct inventory *out,
-                                    struct tide_diag *diag)
-{
-    struct tide_diag why = {{0}};
-    const enum tide_err err = tide__inventory_open(&pass->options, out, &why);
-
-    if (err == TIDE_ERR_NOT_FOUND && out->store == NULL && tide__inventory_is_second(out)) {
-        fputs("There are none yet.\n", pass->options.out);
-        return TIDE_END;
-    }
-    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
-}
-
-static enum tide_err check_once(struct pass *pass, struct tide_diag *diag)
+enum tide_err tide_offline_check(const struct tide_offline_options *options, bool *needs_repair,
+                                 struct tide_diag *diag)
 {
     struct inventory inventory;
     size_t lost_segments = 0;
-    enum tide_err err = open_inventory(pass, &inventory, diag);
+    enum tide_err err = tide__inventory_open(options, &inventory, diag);
 
     inventory.spares_recent = true;
     if (err == TIDE_OK)
         err = tide__plan_make(&inventory, diag);
-    if (err == TIDE_OK && !pass->options.is_quick)
+    if (err == TIDE_OK && !options->is_quick)
         err = tide__earlier_manifests_check(&inventory, diag);
     if (err == TIDE_OK) {
         print_caveats(&inventory);
-        fprintf(pass->options.out, "checked %zu manifests and %zu blocks: %zu faults\n",
+        fprintf(options->out, "checked %zu manifests and %zu blocks: %zu faults\n",
                 inventory.manifests.count, inventory.blocks.count, inventory.damage_count);
     }
     if (err == TIDE_OK)
         err = tide__archive_check(&inventory, &lost_segments, diag);
-    pass->has_faults = pass->has_faults || inventory.damage_count + lost_segments > 0;
-    end_pass(pass, &inventory);
-    return err == TIDE_END ? TIDE_OK : err;
-}
-
-enum tide_err tide_offline_check(const struct tide_offline_options *options, bool *needs_repair,
-                                 struct tide_diag *diag)
-{
-    struct pass pass = {.options = *options};
-    enum tide_err err = check_once(&pass, diag);
-
-    if (err == TIDE_OK && begin_next_pass(&pass))
-        err = check_once(&pass, diag);
-    *needs_repair = pass.has_faults;
+    *needs_repair = inventory.damage_count + lost_segments > 0;
+    tide__inventory_close(&inventory);
     return err;
 }
 
@@ -346,14 +293,15 @@ static enum tide_err check_promotable(const struct inventory *inventory, struct 
     return err;
 }
 
-/* is_forced: it changes the store even if that has no fault. */
-static enum tide_err change_once(struct pass *pass, bool promotes, bool is_forced, bool applies,
-                                 struct tide_diag *diag)
+enum change_kind { CHANGE_REPAIR, CHANGE_REPAIR_AGAIN, CHANGE_PROMOTE };
+
+static enum tide_err change(const struct tide_offline_options *options, enum change_kind kind,
+                            bool applies, bool *has_changes, struct tide_diag *diag)
 {
+    const bool promotes = kind == CHANGE_PROMOTE;
     struct inventory inventory;
-    enum tide_err err = open_inventory(pass, &inventory, diag);
+    enum tide_err err = tide__inventory_open(options, &inventory, diag);
     uint32_t epoch = inventory.writer.epoch;
-    bool has_changes;
 
     if (err == TIDE_OK && inventory.holds_backups != promotes)
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
@@ -363,60 +311,36 @@ static enum tide_err change_once(struct pass *pass, bool promotes, bool is_force
         err = check_promotable(&inventory, diag);
     if (err == TIDE_OK)
         err = tide__plan_make(&inventory, diag);
-    has_changes = is_forced || inventory.damage_count > 0;
-    if (err == TIDE_OK && !has_changes)
-        fputs("There is nothing to repair.\n", pass->options.out);
-    if (err == TIDE_OK && has_changes)
+    *has_changes = kind != CHANGE_REPAIR || inventory.damage_count > 0;
+    if (err == TIDE_OK && !*has_changes)
+        fputs("There is nothing to repair.\n", options->out);
+    if (err == TIDE_OK && *has_changes)
         print_plan(&inventory);
-    if (err == TIDE_OK && has_changes && applies) {
-        fflush(pass->options.out);
+    if (err == TIDE_OK && *has_changes && applies) {
+        fflush(options->out);
         err = tide__plan_apply(&inventory, diag);
         epoch += !inventory.is_of_ingester;
     }
-    if (pass->take_over <= epoch)
-        pass->take_over = epoch + 1;
-    pass->has_faults = pass->has_faults || has_changes;
-    end_pass(pass, &inventory);
-    return err == TIDE_END ? TIDE_OK : err;
-}
-
-static enum tide_err repair_once(struct pass *pass, bool applies, struct tide_diag *diag)
-{
-    struct tide_diag why = {{0}};
-    const enum tide_err err = change_once(pass, false, false, applies, &why);
-
-    if (err != TIDE_ERR_CONFLICT)
-        return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
-    fprintf(pass->options.out, "Beginning again: %s.\n", why.text);
-    return change_once(pass, false, true, applies, diag);
-}
-
-static enum tide_err end_change(const struct pass *pass, enum tide_err err, bool applies,
-                                bool *has_changes)
-{
-    if (err == TIDE_OK && applies && (pass->has_faults || pass->options.reports_epoch))
-        fprintf(pass->options.out, "Done. Take the store over with blocks.take_over=%u.\n",
-                pass->take_over);
-    *has_changes = pass->has_faults;
+    if (err == TIDE_OK && applies && (*has_changes || options->reports_epoch))
+        fprintf(options->out, "Done. Take the store over with blocks.take_over=%u.\n", epoch + 1);
+    tide__inventory_close(&inventory);
     return err;
 }
 
 enum tide_err tide_offline_repair(const struct tide_offline_options *options, bool applies,
                                   bool *has_changes, struct tide_diag *diag)
 {
-    struct pass pass = {.options = *options};
-    enum tide_err err = repair_once(&pass, applies, diag);
+    struct tide_diag why = {{0}};
+    const enum tide_err err = change(options, CHANGE_REPAIR, applies, has_changes, &why);
 
-    if (err == TIDE_OK && begin_next_pass(&pass))
-        err = repair_once(&pass, applies, diag);
-    return end_change(&pass, err, applies, has_changes);
+    if (err != TIDE_ERR_CONFLICT)
+        return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
+    fprintf(options->out, "Beginning again: %s.\n", why.text);
+    return change(options, CHANGE_REPAIR_AGAIN, applies, has_changes, diag);
 }
 
 enum tide_err tide_offline_promote(const struct tide_offline_options *options, bool applies,
                                    bool *has_changes, struct tide_diag *diag)
 {
-    struct pass pass = {.options = *options};
-    const enum tide_err err = change_once(&pass, true, true, applies, diag);
-
-    return end_change(&pass, err, applies, has_changes);
+    return change(options, CHANGE_PROMOTE, applies, has_changes, diag);
 }

@@ -46,17 +46,6 @@ struct stored_block *tide__inventory_block(const struct inventory *inventory,
     return block;
 }
 
-/* Gets the time range in the name of a block, which a downsampled block has nowhere else. */
-static bool read_times(const char *name, int64_t *min_ms, int64_t *max_ms)
-{
-    struct tide_block_name target, hot;
-
-    (void)tide_block_name_target(tide_block_name_hot(tide_slice_str(name), &hot), &target);
-    /* NOLINTNEXTLINE(cert-err34-c): a number that is misread fails the comparisons. */
-    return sscanf(strrchr(target.text, '/'), "/%20" SCNd64 "-%20" SCNd64, min_ms, max_ms) == 2 &&
-           *min_ms <= *max_ms;
-}
-
 /* Completes the entry from the name, and returns whether the two are of the same block. */
 static bool fits_name(struct stored_block *block)
 {
@@ -66,7 +55,7 @@ static bool fits_name(struct stored_block *block)
     entry->name = tide_slice_str(block->name);
     entry->bytes = block->bytes;
     if (!tide_block_name_shard(block->name, &entry->shard) ||
-        !read_times(block->name, &min_ms, &max_ms) ||
+        !tide_block_name_times(block->name, &min_ms, &max_ms) ||
         tide_block_name_tenant_hash(block->name) != tide_tenant_hash(entry->tenant))
         return false;
     if (tide_level_resolution_ms(entry->level) > 0) {
@@ -109,7 +98,7 @@ enum tide_err tide__inventory_inspect(struct inventory *inventory, struct stored
 
 struct listing {
     struct inventory *inventory;
-    enum tier tier;
+    bool wants_only_cold;
     bool has_history;
     bool has_legacy_backups;
     struct tide_objects_claim claim;
@@ -139,7 +128,8 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
     uint32_t shard;
 
     if (tide_block_name_shard(name, &shard)) {
-        if (tide__tier_of(text) != listing->tier || shard >= TIDE_SHARDS_MAX)
+        if ((listing->wants_only_cold && !tide_block_name_is_cold(text)) ||
+            shard >= TIDE_SHARDS_MAX)
             return true;
         listing->has_history = true;
         listing->err = add_block(listing->inventory, name, size, modified_ms);
@@ -153,41 +143,37 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
     return listing->err == TIDE_OK;
 }
 
-/* Lists both stores, and chooses the one whose manifests count, as an attach does. */
+static enum tide_err list_store(struct tide_objects *store, struct listing *listing,
+                                struct tide_diag *diag)
+{
+    const enum tide_err err = tide_objects_list(store, "", see_object, listing, diag);
+
+    return err == TIDE_OK ? listing->err : err;
+}
+
 static enum tide_err list_stores(struct inventory *inventory, struct tide_diag *diag)
 {
-    struct tide_objects *const stores[TIERS] = {
-        inventory->options->hot.url == NULL ? NULL : tide_objects_current(inventory->objects),
-        tide_objects_cold(inventory->objects)};
+    struct tide_objects *cold = tide_objects_cold(inventory->objects);
+    struct listing listing = {.inventory = inventory};
+    enum tide_err err = inventory->options->store.url == NULL
+                            ? TIDE_OK
+                            : list_store(inventory->store, &listing, diag);
 
-    for (enum tier tier = 0; tier < TIERS; tier++) {
-        struct listing listing = {.inventory = inventory, .tier = tier};
-        enum tide_err err = TIDE_OK;
-
-        if (stores[tier] != NULL)
-            err = tide_objects_list(stores[tier], "", see_object, &listing, diag);
-        if (err != TIDE_OK || listing.err != TIDE_OK)
-            return err != TIDE_OK ? err : listing.err;
-        if (inventory->store != NULL || !listing.has_history)
-            continue;
-        inventory->tier = tier;
-        inventory->store = stores[tier];
-        inventory->is_of_ingester = inventory->options->is_of_ingester && tier == TIER_HOT;
-        inventory->claim = listing.claim;
-        err = tide_objects_holds_backups(inventory->store, &inventory->holds_backups, diag);
-        if (err != TIDE_OK)
-            return err;
-        if (!inventory->holds_backups && listing.has_legacy_backups && listing.claim.store_id == 0)
-            return tide_diag_err(
-                diag, TIDE_ERR_INVALID,
-                "the store holds backups without manifests: use `tidemark restore`");
-    }
-    if (inventory->store == NULL)
+    if (err == TIDE_OK && !listing.has_history)
         return tide_diag_err(
             diag, TIDE_ERR_NOT_FOUND,
             "there are neither manifests nor blocks: is the store named correctly, "
             "and is it mounted?");
-    return TIDE_OK;
+    inventory->claim = listing.claim;
+    if (err == TIDE_OK)
+        err = tide_objects_holds_backups(inventory->store, &inventory->holds_backups, diag);
+    if (err == TIDE_OK && !inventory->holds_backups && listing.has_legacy_backups &&
+        listing.claim.store_id == 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the store holds backups without manifests: use `tidemark restore`");
+    if (err == TIDE_OK && cold != NULL)
+        err = list_store(cold, &(struct listing){inventory, .wants_only_cold = true}, diag);
+    return err;
 }
 
 /* ---- Manifests ---- */
@@ -451,13 +437,15 @@ static enum tide_err check_markers(struct inventory *inventory, struct tide_diag
 
 static enum tide_err open_stores(struct inventory *inventory)
 {
-    struct tide_objects_options hot = inventory->options->hot, cold = inventory->options->cold;
+    struct tide_objects_options store = inventory->options->store, cold = inventory->options->cold;
     const struct tide_objects_options none = {.url = NULL};
     enum tide_err err = tide_objects_migration(&inventory->objects);
 
-    hot.is_read_only = cold.is_read_only = true;
+    store.is_read_only = cold.is_read_only = true;
     if (err == TIDE_OK)
-        err = tide_objects_migration_set(inventory->objects, &hot, &none, 0);
+        err = tide_objects_migration_set(inventory->objects, &store, &none, 0);
+    if (err == TIDE_OK)
+        inventory->store = tide_objects_current(inventory->objects);
     return err == TIDE_OK ? tide_objects_migration_set_cold(inventory->objects, &cold) : err;
 }
 
@@ -497,6 +485,7 @@ enum tide_err tide__inventory_open(const struct tide_offline_options *options,
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     *out = (struct inventory){.options = options,
+                              .is_of_ingester = options->is_of_ingester,
                               .arena = tide_arena_new(0),
                               .shards = tide_mem_array(TIDE_SHARDS_MAX, sizeof(*out->shards))};
     if (out->arena != NULL && out->shards != NULL)

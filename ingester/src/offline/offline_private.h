@@ -44,8 +44,7 @@ struct inventory {
     const struct tide_offline_options *options;
     struct tide_arena *arena;
     struct tide_objects *objects; /* Reads any block by its name. */
-    enum tier tier;               /* The first one that has a history. */
-    struct tide_objects *store;   /* This is the store of that tier. */
+    struct tide_objects *store;   /* It has the manifests. */
     bool holds_backups;
     bool is_of_ingester; /* That store is the folder of one ingester of a cluster. */
 
@@ -64,12 +63,6 @@ struct inventory {
     bool spares_recent; /* Blocks that a running writer may be about to list do not count. */
     size_t damage_count;
 };
-
-/* Returns whether the hot store was left out because it has been read before. */
-static inline bool tide__inventory_is_second(const struct inventory *inventory)
-{
-    return inventory->options->is_hot_private && inventory->options->hot.url == NULL;
-}
 
 /* ---- inventory.c ---- */
 

@@ -11,12 +11,6 @@
 
 /* ---- Listed blocks ---- */
 
-/* Returns whether a block is expected in the stores that were named. */
-static bool is_in_reach(const struct inventory *inventory, struct tide_slice name)
-{
-    return inventory->tier == TIER_HOT || tide__tier_of(name) == TIER_COLD;
-}
-
 static enum tide_err verify(struct inventory *inventory, struct stored_block *block,
                             const struct tide_block_entry *entry, struct tide_diag *diag)
 {
@@ -48,13 +42,14 @@ static enum tide_err check_list(struct inventory *inventory, const struct catalo
         const enum mark_state state = list->list[i]->mark.state;
         struct stored_block *block = tide__inventory_block(inventory, entry->name);
 
-        if (tide__tier_of(entry->name) == TIER_COLD && inventory->options->cold.url == NULL)
+        /* A repair would give up all the blocks of a cold store that was left out. */
+        if (block == NULL && state == MARK_NONE && tide_block_name_is_cold(entry->name) &&
+            inventory->options->cold.url == NULL && inventory->options->store.keep_ms == 0)
             return tide_diag_err(diag, TIDE_ERR_INVALID,
                                  "some blocks are in a cold store: name it in tiering.store");
         if (block != NULL)
             block->is_listed = true;
-        if ((state != MARK_NONE && state != MARK_RESTORABLE) ||
-            !is_in_reach(inventory, entry->name))
+        if (state != MARK_NONE && state != MARK_RESTORABLE)
             continue;
         if (block == NULL)
             tide__inventory_damage(inventory, "missing: %.*s", TIDE_SLICE_ARGS(entry->name));
@@ -301,10 +296,8 @@ static enum tide_err is_usable(void *context, struct tide_slice name, bool *out)
 
     if (block != NULL && block->health == OBJECT_UNREAD)
         err = tide__inventory_inspect(lookup->inventory, block, lookup->diag);
-    /* The other ingesters may have what this one lacks, and the hot store what the cold one lacks.
-     */
-    *out = (block != NULL && block->health == OBJECT_INTACT) || lookup->inventory->is_of_ingester ||
-           (tide__inventory_is_second(lookup->inventory) && !is_in_reach(lookup->inventory, name));
+    /* The other ingesters may have what this one lacks. */
+    *out = (block != NULL && block->health == OBJECT_INTACT) || lookup->inventory->is_of_ingester;
     return err;
 }
 
@@ -329,7 +322,6 @@ static enum tide_err plan_shard(struct inventory *inventory, struct inventory_sh
 
     shard->plan = (struct merge){.own = &shard->added,
                                  .foreign = &shard->base,
-                                 .tier = inventory->tier,
                                  .checks_all = true,
                                  .exists = is_usable,
                                  .context = &lookup};

@@ -123,12 +123,6 @@ static void look(struct repair *repair)
         began_ms + (again_ms > LOOK_SHARE * took_ms ? again_ms : LOOK_SHARE * took_ms);
 }
 
-static bool is_cluster(struct tide_slice settings)
-{
-    return tide_slice_eq(tide_settings_get(settings, TIDE_SLICE("blocks.store")),
-                         TIDE_SLICE("cluster"));
-}
-
 /* Adds lists for the shards that are not in the last map. Returns false if there is no memory. */
 static bool repairs_grow(struct repair *repair, uint32_t shard_count)
 {
@@ -182,10 +176,10 @@ static bool follow_map(struct repair *repair)
     }
     if (repair->map == NULL)
         return false;
-    now = is_cluster(tide_buf_view(&repair->map->settings));
+    now = tide_slice_eq(tide_cluster_map_store(repair->map), TIDE_SLICE(TIDE_OBJECTS_CLUSTER));
     atomic_store_explicit(&repair->here, now, memory_order_relaxed);
-    before = repair->map->previous_store_id != 0 &&
-             is_cluster(tide_buf_view(&repair->map->previous_store));
+    before = tide_slice_eq(tide_cluster_map_previous_store(repair->map),
+                           TIDE_SLICE(TIDE_OBJECTS_CLUSTER));
     pthread_mutex_lock(&repair->lock);
     repair->clearing = !now && !before;
     pthread_mutex_unlock(&repair->lock);

@@ -172,8 +172,7 @@ enum tide_err tide__split_propose(struct tide_shard *shard, uint32_t child, uint
 
 static bool may_change_routing(const struct tide_shard *shard, const struct shard_state *state)
 {
-    return !atomic_load(&state->is_attaching) && !shard->ingester->is_fenced[TIER_HOT][shard->id] &&
-           !shard->ingester->is_fenced[TIER_COLD][shard->id];
+    return !atomic_load(&state->is_attaching) && !shard->ingester->is_fenced[shard->id];
 }
 
 static bool note_object(void *context, const char *name, uint64_t size, int64_t modified_ms)
@@ -191,10 +190,8 @@ static bool has_manifests(const struct tide_ingester *ingester, uint32_t child)
     bool found = false;
     char prefix[64];
 
-    if (objects != NULL && tide_objects_is_peerstore(objects))
-        objects = tide_objects_cold(objects);
     snprintf(prefix, sizeof(prefix), TIDE_MANIFEST_PREFIX "%u/", child);
-    if (objects != NULL)
+    if (objects != NULL && !tide_objects_is_peerstore(objects))
         (void)!tide_objects_list(objects, prefix, note_object, &found, NULL);
     return found;
 }

@@ -44,7 +44,7 @@ struct kind {
 
 static bool is_of(const struct tide_block_entry *entry, const struct kind *kind)
 {
-    return entry->signal == kind->signal && !tide_block_name_is_cold(entry->name) &&
+    return entry->signal == kind->signal &&
            (tide_level_resolution_ms(entry->level) > 0) == kind->rows;
 }
 
@@ -100,8 +100,7 @@ static double kept_ms(const struct tide_signal_retention *retention, bool rows)
 
 void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_settings *settings,
                              const struct tide_shard_range *range, uint32_t shards,
-                             const struct tide_map *tenant_sizes, int64_t hot_ms,
-                             struct blocks_growth *sum)
+                             const struct tide_map *tenant_sizes, struct blocks_growth *sum)
 {
     /* Names begin with the tenant, so those of one stand together. */
     for (size_t first = 0, end; first < blocks->count; first = end) {
@@ -128,8 +127,6 @@ void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_se
             double most = rate * (kept_ms(&retention, kind.rows) + (double)WINDOW_MS);
 
             sum->bytes += kind.bytes;
-            if (hot_ms > 0)
-                most = fmin(most, rate * ((double)hot_ms + (double)WINDOW_MS));
             if (retention.bytes_max > 0)
                 most = fmin(most, bytes_max);
             if (rate <= 0 || most <= (double)kind.bytes)
@@ -157,7 +154,6 @@ struct growth_sum {
     struct shard_settings settings;
     struct tide_map tenant_sizes;
     uint32_t initial_count;
-    int64_t hot_ms;
     struct blocks_growth total;
 };
 
@@ -166,7 +162,7 @@ static void add_growth(void *context, const struct shard_state *state)
     struct growth_sum *sum = context;
 
     tide__blocks_growth_add(&state->blocks, &sum->settings, &state->range, sum->initial_count,
-                            &sum->tenant_sizes, sum->hot_ms, &sum->total);
+                            &sum->tenant_sizes, &sum->total);
 }
 
 /* Sums up the blocks in the data directory. */
@@ -181,7 +177,6 @@ static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
     desired = tide__desired_settings_use(ingester);
     sum.settings = tide__desired_shard_settings(ingester, desired);
     sum.initial_count = ingester->initial_count;
-    sum.hot_ms = desired->options.tiering.after_ms;
     tide__tenant_sizes_copy(ingester, &sum.tenant_sizes);
     for (uint32_t i = 0; i < shards && tide__disk_has_blocks(ingester); i++) {
         struct tide_shard *shard = tide__shard_use(ingester, i);

@@ -43,11 +43,11 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
         out->memory_bytes += totals.bytes;
         out->references_end = (uint32_t)tide_max_u64(out->references_end, totals.refs_end);
     }
-    out->stored_bytes = summary.hot_bytes;
+    out->stored_bytes = summary.block_bytes;
     out->block_count = summary.block_count;
     if (tide__disk_has_blocks(shard->ingester) &&
-        summary.hot_bytes > out->blocks_under_replicated_bytes)
-        out->disk_bytes = summary.hot_bytes - out->blocks_under_replicated_bytes;
+        summary.block_bytes > out->blocks_under_replicated_bytes)
+        out->disk_bytes = summary.block_bytes - out->blocks_under_replicated_bytes;
     /* Copies that are made ahead of a split take the room that was needed for it. */
     if (atomic_load_explicit(&state->is_copied_ahead, memory_order_relaxed))
         memory_bytes = 0;

@@ -156,13 +156,10 @@ struct blocks_growth {
 };
 
 /* Adds the blocks of one shard. The sizes in settings are for all shards together, of which
- * `shards` are initial ones. tenant_sizes is from tide__tenant_sizes_copy(). hot_ms is
- * tide_tiering.after_ms.
- */
+ * `shards` are initial ones. tenant_sizes is from tide__tenant_sizes_copy(). */
 void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_settings *settings,
                              const struct tide_shard_range *range, uint32_t shards,
-                             const struct tide_map *tenant_sizes, int64_t hot_ms,
-                             struct blocks_growth *sum);
+                             const struct tide_map *tenant_sizes, struct blocks_growth *sum);
 /* Returns how long it takes until room_bytes more are in use; INT64_MAX: not in the foreseeable
  * future. */
 int64_t tide__disk_full_in_ms(const struct tide_forecast *others,

@@ -48,8 +48,7 @@ static enum tide_err handle_evict(struct request_call *call)
 static enum tide_err handle_await_adoption(struct request_call *call)
 {
     const uint32_t shard = call->request->shard;
-    const enum tide_err err =
-        tide__history_check_current(call->ingester, TIER_COLD, shard, call->diag);
+    const enum tide_err err = tide__history_check_current(call->ingester, shard, call->diag);
 
     return err == TIDE_OK ? tide__archive_await_replay(call->ingester, shard, call->diag) : err;
 }
@@ -300,7 +299,7 @@ static enum tide_err handle_kv_put(struct request_call *call)
         return tide_diag_err(call->diag, TIDE_ERR_CORRUPT, "the put request has no entry");
     /* An adoption that is still to come would replace the entry by that of the manifest. */
     if (tide__kv_key_is_durable(call->ingester, tide_proto_slice(request->put->key)))
-        err = tide__history_check_current(call->ingester, TIER_HOT, request->shard, call->diag);
+        err = tide__history_check_current(call->ingester, request->shard, call->diag);
     if (err != TIDE_OK)
         return err;
     return tide_ingester_kv_put(call->ingester, request->shard, request->put,

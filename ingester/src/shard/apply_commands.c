@@ -181,9 +181,10 @@ static void apply_recovery(struct tide_shard *shard, uint64_t index,
         tide__backlog_drop(state, signal); /* Its records have the old references. */
     pthread_rwlock_wrlock(&state->lock);
     state->incarnation += index;
-    for (enum tier tier = 0; tier < TIERS; tier++)
-        if (state->manifests[tier].origin == MANIFEST_WRITTEN)
-            state->manifests[tier].origin = MANIFEST_RECOVERING;
+    if (state->manifest.origin == MANIFEST_WRITTEN)
+        state->manifest.origin = MANIFEST_RECOVERING;
+    if (state->cold_manifest.origin == MANIFEST_WRITTEN)
+        state->cold_manifest.origin = MANIFEST_RECOVERING;
     tide__uploads_doubt(&state->uploads);
     if (recovery->replays)
         tide__archive_begin_replay(state, false);

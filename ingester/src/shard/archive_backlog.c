@@ -113,14 +113,12 @@ void tide__backlog_note_seal(struct shard_state *state, enum tide_signal_id sign
     pthread_mutex_unlock(&state->archive.backlog_lock);
 }
 
-void tide__backlog_note_whole_flush(struct shard_state *state, enum tide_signal_id signal,
-                                    int64_t exposed_ms)
+void tide__backlog_note_whole_flush(struct shard_state *state, enum tide_signal_id signal)
 {
     struct backlog *backlog = &state->archive.backlogs[signal];
 
     pthread_mutex_lock(&state->archive.backlog_lock);
-    backlog->newest_ms =
-        tide_max_i64(backlog->newest_deferred_ms, tide_min_i64(backlog->newest_ms, exposed_ms));
+    backlog->newest_ms = backlog->newest_deferred_ms;
     pthread_mutex_unlock(&state->archive.backlog_lock);
 }
 

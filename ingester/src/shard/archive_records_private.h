@@ -33,9 +33,6 @@ struct signal_coverage {
 struct coverage {
     struct signal_coverage of[TIDE_SIGNALS];
     uint64_t purged_index; /* A purge has given up the records with a lower index. */
-    /* Unless it is 0, these records are in the cold store, and stay until that has their blocks. So
-     * the blocks with items up to this time move there at once. */
-    int64_t purged_ms;
 };
 
 /* Returns the time before which a record with this index is not needed: INT64_MIN if all of it is,
@@ -43,11 +40,6 @@ struct coverage {
 int64_t tide__covered_before(const struct signal_coverage *flushed, uint64_t index);
 /* Returns whether records up to an index, with items up to max_ms, are not needed. */
 bool tide__is_covered(const struct signal_coverage *flushed, uint64_t index, int64_t max_ms);
-/* Returns what is left of a coverage if the hot blocks among the live ones are lost. */
-struct coverage tide__coverage_without_hot(struct coverage coverage, const struct catalog *live);
-/* Returns the times of a signal's items in the hot blocks among the live ones; TIDE__TIMES_NONE if
- * there are none. */
-struct time_range tide__hot_times(const struct catalog *live, enum tide_signal_id signal);
 bool tide__coverage_eq(const struct coverage *a, const struct coverage *b);
 
 /* A message archive.Coverage with the parts that it refers to. It must not be copied. */
@@ -78,8 +70,8 @@ struct backlog {
     int64_t since_ms;
     struct gap gap;
     /* The latest tide_apply.newest_ms. A gap lasts until then, because it is closed by time, and a
-     * sender's clock may be ahead: a flush that cuts at the time of the clock leaves its samples,
-     * and a cold store gets its blocks later than others. */
+     * sender's clock may be ahead: a flush that cuts at the time of the clock leaves its samples.
+     */
     int64_t newest_ms;
     int64_t newest_deferred_ms; /* The same for the pushes since the last seal. */
     uint64_t pushed_index;      /* One more than the index of the last push. 0: there was none. */
@@ -127,11 +119,9 @@ bool tide__backlog_is_open(const struct tide_shard *shard, const struct tide_sig
 void tide__backlog_add(struct tide_shard *shard, const struct tide_signal *signal,
                        const struct tide_apply *apply, uint32_t ref_base);
 /* These two let backlog.newest_ms forget the items that a flush of everything has taken. Otherwise
- * one sample with a wrong year would prolong all later gaps. It keeps those up to exposed_ms, which
- * are in blocks that the store of the archive lacks. For the applier. */
+ * one sample with a wrong year would prolong all later gaps. For the applier. */
 void tide__backlog_note_seal(struct shard_state *state, enum tide_signal_id signal);
-void tide__backlog_note_whole_flush(struct shard_state *state, enum tide_signal_id signal,
-                                    int64_t exposed_ms);
+void tide__backlog_note_whole_flush(struct shard_state *state, enum tide_signal_id signal);
 /* Gives up the records of a signal, which become a gap. Threads: any. */
 void tide__backlog_drop(struct shard_state *state, enum tide_signal_id signal);
 /* Notes that the archive lacks all up to a log index that has not been flushed. Threads: any. */

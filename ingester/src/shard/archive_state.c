@@ -69,14 +69,6 @@ static void keep_tombstones(struct shard_state *state)
 
 /* ---- What other items do ---- */
 
-/* Returns the time of the newest flushed item of a signal that would be lost with the disks. */
-static int64_t newest_exposed_ms(const struct shard_state *state, enum tide_signal_id signal)
-{
-    return atomic_load_explicit(&state->ingester->archives_in_hot_store, memory_order_relaxed)
-               ? INT64_MIN
-               : tide__hot_times(&state->blocks, signal).max_ms;
-}
-
 void tide__archive_note_flush(struct shard_state *state)
 {
     struct archive_state *archive = &state->archive;
@@ -90,8 +82,7 @@ void tide__archive_note_flush(struct shard_state *state)
     flushed->cut_ms = state->seal.open_ms != 0 ? state->seal.open_ms : state->seal.cut_ms;
     if (flushed->cut_ms == INT64_MAX) {
         flushed->whole_index = index;
-        tide__backlog_note_whole_flush(state, state->seal.signal,
-                                       newest_exposed_ms(state, state->seal.signal));
+        tide__backlog_note_whole_flush(state, state->seal.signal);
     }
 }
 
@@ -202,8 +193,8 @@ static enum tide_err apply_truncation(struct shard_state *state,
     return err;
 }
 
-/* Flushes do not wait for a cold store, so some may have come since the rollback. They have not had
- * the missing records, and must not cover them. Under state->lock. */
+/* Flushes since the rollback have not had the missing records, and must not cover them. Under
+ * state->lock. */
 static void apply_rollback(struct shard_state *state, const Archive__Rollback *rollback)
 {
     struct archive_state *archive = &state->archive;
@@ -236,9 +227,6 @@ static void apply_numbers(struct shard_state *state, const Archive__Change *chan
         state->archive.deleted_index = change->deleted_index;
     } else if (change->what_case == ARCHIVE__CHANGE__WHAT_PURGE) {
         state->archive.coverage.purged_index = tide__catalog_next_index(&state->blocks);
-    } else if (change->what_case == ARCHIVE__CHANGE__WHAT_PURGED_MS) {
-        state->archive.coverage.purged_index = tide__catalog_next_index(&state->blocks);
-        state->archive.coverage.purged_ms = change->purged_ms;
     } else if (change->what_case == ARCHIVE__CHANGE__WHAT_SEQUENCE) {
         state->archive.sequence = tide_max_u64(state->archive.sequence, change->sequence);
     } else if (change->what_case == ARCHIVE__CHANGE__WHAT_ROLLBACK) {
@@ -264,8 +252,7 @@ enum tide_err tide__apply_archive(struct tide_shard *shard, const Archive__Chang
          change->purge == ARCHIVE__CHANGE__PURGE__LEAVES_GAP))
         tide__backlog_lose_archive(state, state->next_index);
     if (change->what_case == ARCHIVE__CHANGE__WHAT_FLOOR_INDEX ||
-        change->what_case == ARCHIVE__CHANGE__WHAT_PURGE ||
-        change->what_case == ARCHIVE__CHANGE__WHAT_PURGED_MS)
+        change->what_case == ARCHIVE__CHANGE__WHAT_PURGE)
         tide__history_note_change(shard);
     return TIDE_OK;
 }
@@ -315,8 +302,8 @@ enum tide_err tide__archive_state_restore(struct shard_state *state, const Archi
 
     /* A checkpoint of format level 8 does not say whether clients have written to its heads. */
     if (message == NULL || message->coverage == NULL) {
-        const bool was_reader = state->manifests[TIER_HOT].origin == MANIFEST_FOLLOWED ||
-                                state->manifests[TIER_COLD].origin == MANIFEST_FOLLOWED;
+        const bool was_reader = state->manifest.origin == MANIFEST_FOLLOWED ||
+                                state->cold_manifest.origin == MANIFEST_FOLLOWED;
 
         for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
             archive->backlogs[signal].has_client_writes = !was_reader;

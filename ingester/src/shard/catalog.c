@@ -128,11 +128,6 @@ bool tide__catalog_use_index(const struct catalog *blocks, struct tide_slice ten
     return false;
 }
 
-uint64_t tide__block_hot_bytes(const struct tide_block_entry *entry)
-{
-    return tide_block_name_is_cold(entry->name) ? 0 : tide_block_part(entry, entry->bytes);
-}
-
 bool tide__block_is_shared(const struct tide_block_entry *entry)
 {
     struct tide_block_name target;
@@ -156,7 +151,6 @@ uint64_t tide__catalog_next_index(struct catalog *blocks)
 static void block_enter(struct catalog *blocks, const struct tide_block_entry *entry)
 {
     blocks->bytes += tide_block_part(entry, entry->bytes);
-    blocks->hot_bytes += tide__block_hot_bytes(entry);
     if (entry->max_ms > blocks->newest_ms[entry->signal])
         blocks->newest_ms[entry->signal] = entry->max_ms;
     note_block(blocks, entry, false);
@@ -165,7 +159,6 @@ static void block_enter(struct catalog *blocks, const struct tide_block_entry *e
 static void block_leave(struct catalog *blocks, const struct tide_block_entry *entry)
 {
     blocks->bytes -= tide_block_part(entry, entry->bytes);
-    blocks->hot_bytes -= tide__block_hot_bytes(entry);
     note_block(blocks, entry, true);
 }
 

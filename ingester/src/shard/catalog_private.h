@@ -29,7 +29,6 @@
 #define TIDE__MARKS_MAX (TIDE__MARKS_KEPT_MAX + TIDE__BLOCKS_MAX)
 
 /* The object stores of an installation. These numbers are stored, like those of the next two. */
-enum tier { TIER_HOT, TIER_COLD, TIERS };
 /* proto/history.proto explains the states and the reasons. */
 enum mark_state { MARK_NONE, MARK_RESTORABLE, MARK_FINAL, MARK_DELETED };
 enum mark_reason { MARK_COMPACTED, MARK_MOVED, MARK_SPLIT, MARK_RETENTION, MARK_ERASED };
@@ -49,11 +48,11 @@ struct block {
 
     /* The rest is only for marked blocks, and is not replicated. Readers of the list may set the
      * atomic fields. */
-    _Atomic bool is_published[TIERS]; /* A manifest there has given it up for good. */
-    _Atomic bool is_due;              /* This shard does not need its object any more. */
-    _Atomic bool is_purged; /* An operator wants it deleted without waiting for its readers. */
-    int64_t seen_ms;        /* When it was added to the list, by tide_clock_mono_ms(). */
-    uint64_t readers_epoch; /* Queries that began in a later epoch do not read it. */
+    _Atomic bool is_published; /* A manifest has given it up for good. */
+    _Atomic bool is_due;       /* This shard does not need its object any more. */
+    _Atomic bool is_purged;    /* An operator wants it deleted without waiting for its readers. */
+    int64_t seen_ms;           /* When it was added to the list, by tide_clock_mono_ms(). */
+    uint64_t readers_epoch;    /* Queries that began in a later epoch do not read it. */
 };
 
 struct tombstone {
@@ -81,8 +80,7 @@ struct ended_tombstones {
 struct catalog {
     struct block **list; /* By rising name. */
     size_t count, capacity;
-    uint64_t bytes;     /* Size of all blocks. Of a shared one only its part counts. */
-    uint64_t hot_bytes; /* The same without the blocks in the cold store. */
+    uint64_t bytes; /* Size of all blocks. Of a shared one only its part counts. */
     /* For each signal, the latest time of any block that has been in the list, or 0. */
     int64_t newest_ms[TIDE_SIGNALS];
     struct tombstone **tombstones;
@@ -114,9 +112,6 @@ void tide__catalog_deinit(struct catalog *blocks);
 
 /* Removes all blocks and tombstones, without marks. For a state that nobody reads yet. */
 void tide__catalog_clear(struct catalog *blocks);
-
-/* Returns what a block adds to catalog.hot_bytes. */
-uint64_t tide__block_hot_bytes(const struct tide_block_entry *entry);
 
 /* Returns whether a split has left the object of a block in other shards, too. */
 bool tide__block_is_shared(const struct tide_block_entry *entry);

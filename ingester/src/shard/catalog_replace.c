@@ -11,9 +11,7 @@
  * odd ones between. If two compactions of a tenant read the same list, the second is rejected. */
 #include "catalog_private.h"
 
-#include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
-#include "tide/signal/block_name.h"
 
 enum tide_err tide__catalog_add_all(struct catalog *blocks, uint32_t shard, uint64_t index,
                                     Store__BlockEntry *const *entries, size_t count)
@@ -100,50 +98,4 @@ enum tide_err tide__catalog_change(struct catalog *blocks, uint32_t shard,
     (void)tide__catalog_next_index(blocks); /* The next compaction gets another index. */
     tide__tombstones_expire(blocks);
     return err;
-}
-
-/* A compacted cold block is the only copy in the cold store until its successor has moved there. So
- * its wait for manifests and for readers, who may still rely on it, begins again at that moment. */
-static void restart_wait_of_sources(const struct catalog *marked,
-                                    const struct tide_block_entry *moved)
-{
-    for (size_t i = 0; marked != NULL && i < marked->count; i++) {
-        struct block *source = marked->list[i];
-
-        if (source->mark.reason != MARK_COMPACTED || source->entry.index >= moved->index ||
-            !tide__blocks_overlap(&source->entry, moved) ||
-            !tide_block_name_is_cold(source->entry.name))
-            continue;
-        source->seen_ms = tide_clock_mono_ms();
-        atomic_store(&source->is_purged, false);
-        atomic_store(&source->is_published[TIER_COLD], false);
-    }
-}
-
-/* The block keeps its index, and with that its tombstones and its downsampled blocks. */
-enum tide_err tide__catalog_move(struct catalog *blocks, const Store__Move *move)
-{
-    const struct tide_slice name = tide_proto_slice(move->name),
-                            cold_name = tide_proto_slice(move->cold_name);
-    const struct tide_block_entry *hot = tide__catalog_find(blocks, name);
-    struct tide_block_entry cold;
-    struct tide_block_name room;
-    enum tide_err err;
-
-    if (cold_name.len > TIDE_BLOCK_NAME_BYTES_MAX || !tide_block_name_is_cold(cold_name) ||
-        memchr(cold_name.ptr, 0, cold_name.len) != NULL ||
-        !tide_slice_eq(tide_block_name_hot(cold_name, &room), name))
-        return TIDE_ERR_CORRUPT;
-    if (tide__catalog_has(blocks, cold_name))
-        return TIDE_OK;
-    if (hot == NULL)
-        return TIDE_ERR_CONFLICT;
-    cold = *hot;
-    cold.name = cold_name;
-    err = tide__catalog_add(blocks, &cold);
-    if (err != TIDE_OK)
-        return err;
-    restart_wait_of_sources(blocks->marked, &cold);
-    tide__catalog_retire(blocks, name, MARK_MOVED);
-    return TIDE_OK;
 }

@@ -371,9 +371,10 @@ enum tide_err tide_ingester_store_id(const struct tide_ingester *ingester, uint6
 
 static enum tide_err store_id_write(const char *dir, uint64_t store_id, struct tide_diag *diag)
 {
-    char lines[32];
+    char lines[32] = "";
 
-    snprintf(lines, sizeof(lines), "mark %016llx\n", (unsigned long long)store_id);
+    if (store_id != 0)
+        snprintf(lines, sizeof(lines), "mark %016llx\n", (unsigned long long)store_id);
     return tide__text_write(dir, "blocks-mark", lines, diag);
 }
 

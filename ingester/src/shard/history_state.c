@@ -9,7 +9,7 @@
 /* Any uptime beyond this is corrupt. The limit keeps differences of uptimes from overflowing. */
 #define UPTIME_MS_MAX (INT64_C(1) << 60)
 
-void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *last,
+void tide__last_manifest_to_message(const struct last_manifest *last,
                                     struct last_manifest_message *room)
 {
     History__LastManifest *out = &room->message;
@@ -19,7 +19,6 @@ void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *
     id->number = last->id.number;
     id->chain = last->id.chain;
     history__last_manifest__init(out);
-    out->tier = tier;
     out->id = id;
     out->written = last->origin == MANIFEST_WRITTEN;
     out->is_recovering = last->origin == MANIFEST_RECOVERING;
@@ -38,7 +37,7 @@ void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *
 
 static bool is_valid(const History__LastManifest *message)
 {
-    return message->tier < TIERS && message->id != NULL && message->written >= 0 &&
+    return message->tier <= TIDE__COLD_TIER && message->id != NULL && message->written >= 0 &&
            message->n_attempt_numbers == message->n_attempt_chains &&
            message->n_attempt_numbers <= TIDE__MANIFEST_ATTEMPTS_MAX &&
            message->epoch <= TIDE_WRITER_EPOCH_MAX &&
@@ -78,10 +77,15 @@ static void last_manifest_set(struct shard_state *state, const History__LastMani
     const bool is_read = tide__last_manifest_from_message(message, &last);
 
     TIDE_ASSERT(is_read);
-    if (message->tier == TIER_HOT && last.origin != MANIFEST_FOLLOWED &&
-        last.epoch > state->manifests[TIER_HOT].epoch)
+    if (message->tier == TIDE__COLD_TIER) {
+        state->cold_manifest = last;
+        return;
+    }
+    if (last.origin != MANIFEST_FOLLOWED && last.epoch > state->manifest.epoch)
         atomic_store(&state->refuses_writes, false); /* It has taken the store back. */
-    state->manifests[message->tier] = last;
+    if (message->ends_cold_store)
+        state->cold_manifest = (struct last_manifest){.origin = MANIFEST_RECOVERING};
+    state->manifest = last;
 }
 
 /* ---- Items ---- */
@@ -91,20 +95,22 @@ enum tide_err tide__apply_last_manifest(struct tide_shard *shard, uint64_t index
                                         enum tide_err *outcome)
 {
     struct shard_state *state = shard->state;
+    struct last_manifest *last =
+        message->tier == TIDE__COLD_TIER ? &state->cold_manifest : &state->manifest;
 
     if (!is_valid(message))
         return TIDE_ERR_CORRUPT;
     /* A deposed leader may get its leadership back with a number that another one has used. */
-    if (message->id->number <= state->manifests[message->tier].id.number) {
+    if (message->id->number <= last->id.number) {
         *outcome = TIDE_ERR_CONFLICT;
         return TIDE_OK;
     }
     pthread_rwlock_wrlock(&state->lock);
     /* A writer skips numbers only if another copy of the shard has used them, or may have. */
-    if (message->id->number > state->manifests[message->tier].id.number + 1)
+    if (message->id->number > last->id.number + 1)
         tide__uploads_doubt(&state->uploads);
     last_manifest_set(state, message);
-    state->manifests[message->tier].log_index = index;
+    last->log_index = index;
     pthread_rwlock_unlock(&state->lock);
     return TIDE_OK;
 }
@@ -123,9 +129,8 @@ static enum tide_err edit_locked(struct shard_state *state, uint32_t shard,
         tide__archive_adopt(state, edit->coverage);
     tide__tombstones_expire(&state->marked);
     if (edit->adopted != NULL) {
-        /* Whatever a shard that attaches finds in the other tier is from before it, too. */
-        for (enum tier tier = 0; atomic_load(&state->is_attaching) && tier < TIERS; tier++)
-            state->manifests[tier].origin = MANIFEST_RECOVERING;
+        if (atomic_load(&state->is_attaching))
+            state->manifest.origin = state->cold_manifest.origin = MANIFEST_RECOVERING;
         last_manifest_set(state, edit->adopted);
         tide__uploads_doubt(&state->uploads);
         blocks->uptime_ms = edit->uptime_ms;
@@ -190,8 +195,8 @@ void tide__history_state_write(struct shard_state *state, struct tide_buf *out)
     const struct catalog empty = {.count = 0};
     const size_t tombstone_count = state->blocks.tombstone_count;
     int64_t *added_ms = tide_mem_array(tombstone_count, sizeof(*added_ms));
-    struct last_manifest_message manifests[TIERS];
-    History__LastManifest *list[TIERS];
+    struct last_manifest_message last, cold;
+    History__LastManifest *list[] = {&last.message, &cold.message};
     History__State message = HISTORY__STATE__INIT;
     struct tide_buf marked = {0};
 
@@ -201,16 +206,15 @@ void tide__history_state_write(struct shard_state *state, struct tide_buf *out)
     }
     for (size_t i = 0; i < tombstone_count; i++)
         added_ms[i] = state->blocks.tombstones[i]->added_ms;
-    for (enum tier tier = 0; tier < TIERS; tier++) {
-        tide__last_manifest_to_message(tier, &state->manifests[tier], &manifests[tier]);
-        list[tier] = &manifests[tier].message;
-    }
+    tide__last_manifest_to_message(&state->manifest, &last);
+    tide__last_manifest_to_message(&state->cold_manifest, &cold);
+    cold.message.tier = TIDE__COLD_TIER;
     (void)tide__catalog_diff(&empty, &state->marked, &marked);
     message.uptime_ms = state->blocks.uptime_ms;
     message.marked = tide_proto_bytes(tide_buf_view(&marked));
     message.n_tombstones_added_ms = tombstone_count;
     message.tombstones_added_ms = added_ms;
-    message.n_manifests = TIERS;
+    message.n_manifests = sizeof(list) / sizeof(list[0]);
     message.manifests = list;
     message.incarnation = state->incarnation;
     message.refuses_writes = atomic_load(&state->refuses_writes);

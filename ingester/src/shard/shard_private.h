@@ -94,14 +94,18 @@ enum manifest_origin {
 struct last_manifest {
     struct tide_manifest_id id;
     enum manifest_origin origin;
-    uint32_t epoch; /* The writer epoch of the shard in this tier. A split passes it on. */
+    uint32_t epoch; /* The writer epoch of the shard. A split passes it on. */
     uint64_t catalog_index, log_index;
     /* The highest number that the shard had seen in the store when it logged this manifest, and the
      * ones that it has logged in between. They have failed, or are still on their way. */
     uint64_t stored_number;
     struct tide_manifest_id attempts[TIDE__MANIFEST_ATTEMPTS_MAX];
     uint32_t attempt_count;
+    struct tide_manifest_id hot_id; /* See tide__manifest_in_tiering_store(). Otherwise zeros. */
 };
+
+/* The value of history.LastManifest.tier for the cold store of a version up to 0.4.0. */
+#define TIDE__COLD_TIER 1u
 
 /* The time within which an upload is published. Its writer gives up after half of that. */
 #define TIDE__UPLOAD_MS TIDE_BLOCK_UNREFERENCED_MS
@@ -154,7 +158,8 @@ struct shard_state {
     uint32_t tenant_counts[TIDE_SIGNALS]; /* Heads of each signal. */
     struct catalog blocks, marked;
     struct uploads uploads;
-    struct last_manifest manifests[TIERS];
+    struct last_manifest manifest;
+    struct last_manifest cold_manifest; /* See legacy/cold_store.c. */
     /* It changes when the log may have lost entries, and with them the ids of manifests. */
     uint64_t incarnation;
     _Atomic bool refuses_writes; /* A handover has begun: see blocks/handover.c. */
@@ -373,8 +378,8 @@ struct tide_ingester {
 
     struct replicas *replicas; /* NULL: no cluster. */
     struct quota_state *quota;
-    struct history_workers *history; /* NULL without an object store. */
-    struct archive *archive;         /* NULL without an object store. */
+    struct history_worker *history; /* NULL without an object store. */
+    struct archive *archive;        /* NULL without an object store. */
     struct blocks_state *blocks;
     struct repair *repair; /* NULL: this node keeps no blocks on its disk. */
     struct service_state *service;
@@ -417,9 +422,6 @@ struct tide_ingester {
 
     /* Appliers keep records for the WAL archive. Relaxed: a push without one becomes a gap. */
     _Atomic bool archives;
-    /* The archive is known to be in the store of the hot blocks. Relaxed: without it, a gap only
-     * lasts longer. */
-    _Atomic bool archives_in_hot_store;
     /* The size of the records of each signal in all backlogs. Relaxed: it only bounds memory. */
     _Atomic uint64_t backlog_bytes[TIDE_SIGNALS];
 
@@ -433,8 +435,8 @@ struct tide_ingester {
     /* ---- What history/ shares with other folders ---- */
 
     /* For each shard that this node leads: it may not write to the store. Relaxed: a hint. */
-    _Atomic bool is_fenced[TIERS][TIDE_SHARDS_MAX];
-    pthread_mutex_t ownership_locks[TIERS]; /* Level 0. Held while a store is checked or claimed. */
+    _Atomic bool is_fenced[TIDE_SHARDS_MAX];
+    pthread_mutex_t ownership_lock; /* Level 0. Held while a store is checked or claimed. */
 };
 
 /* Returns whether this node writes items of its own into the log of the shard. In a cluster only
@@ -916,7 +918,7 @@ struct last_manifest_message {
     uint64_t attempt_numbers[TIDE__MANIFEST_ATTEMPTS_MAX];
     uint64_t attempt_chains[TIDE__MANIFEST_ATTEMPTS_MAX];
 };
-void tide__last_manifest_to_message(enum tier tier, const struct last_manifest *last,
+void tide__last_manifest_to_message(const struct last_manifest *last,
                                     struct last_manifest_message *room);
 /* Returns whether the message is valid, and only then sets *out. */
 bool tide__last_manifest_from_message(const History__LastManifest *message,
@@ -1085,5 +1087,11 @@ TIDE_CHECK_RESULT enum tide_err tide__current_state(struct tide_ingester *ingest
 /* Computes the digest of the whole state. For the applier, so that nothing changes in the meantime.
  */
 TIDE_CHECK_RESULT enum tide_err tide__digest(struct shard_state *state, struct tide_hash128 *out);
+
+/* ---- legacy/cold_store.c ---- */
+
+/* Returns the last manifest of a shard in tiering.store. If that is one of its time as a cold
+ * store, the next one must also follow hot_id, in its number and its epoch. Under state->lock. */
+struct last_manifest tide__manifest_in_tiering_store(const struct shard_state *state);
 
 #endif

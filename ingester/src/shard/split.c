@@ -69,7 +69,8 @@ static size_t weigh_blocks(const struct catalog *blocks, enum split_measure meas
 
         if (i == 0 || !tide_slice_eq(entry->tenant, tide__catalog_at(blocks, i - 1)->tenant))
             list[count++] = (struct tenant_weight){tide_tenant_hash(entry->tenant), 0};
-        list[count - 1].weight += measure == SPLIT_BY_BLOCKS ? 1 : tide__block_hot_bytes(entry);
+        list[count - 1].weight +=
+            measure == SPLIT_BY_BLOCKS ? 1 : tide_block_part(entry, entry->bytes);
     }
     return count;
 }
@@ -310,8 +311,8 @@ enum tide_err tide__split_half(const struct shard_state *whole, uint32_t shard, 
         tide__backlog_renumber(half, TIDE_RAFT_FIRST_CHECKPOINT, 0);
         tide__kv_deinit(&half->kv);           /* The KV store stays in the initial shards. */
         tide__uploads_deinit(&half->uploads); /* Their objects have the names of the parent. */
-        for (enum tier tier = 0; tier < TIERS; tier++)
-            half->manifests[tier] = inherited_manifest(&half->manifests[tier]);
+        half->manifest = inherited_manifest(&half->manifest);
+        half->cold_manifest = inherited_manifest(&half->cold_manifest);
     }
     err = keep_heads(half, whole, upper);
     return err == TIDE_OK ? keep_blocks(half, whole, upper ? whole->split_shard : shard) : err;

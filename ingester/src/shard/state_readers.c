@@ -5,6 +5,7 @@
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/object/migration.h"
 
 void tide__state_read(struct shard_state *state,
                       void (*read)(void *context, const struct shard_state *state), void *context)
@@ -32,12 +33,14 @@ enum tide_err tide__state_each_head(struct shard_state *state,
     return err;
 }
 
-uint64_t tide__state_last_manifests(struct shard_state *state, struct last_manifest *out)
+uint64_t tide__state_last_manifest(struct shard_state *state, struct tide_objects *store,
+                                   struct last_manifest *out)
 {
+    const bool may_be_cold = store != NULL && tide_objects_keep_ms(store) > 0;
     uint64_t incarnation;
 
     pthread_rwlock_rdlock(&state->lock);
-    memcpy(out, state->manifests, sizeof(state->manifests));
+    *out = may_be_cold ? tide__manifest_in_tiering_store(state) : state->manifest;
     incarnation = state->incarnation;
     pthread_rwlock_unlock(&state->lock);
     return incarnation;
@@ -187,7 +190,7 @@ struct state_summary tide__state_summary(struct shard_state *state)
     pthread_rwlock_rdlock(&state->lock);
     summary = (struct state_summary){
         .block_count = state->blocks.count,
-        .hot_bytes = state->blocks.hot_bytes,
+        .block_bytes = state->blocks.bytes,
         .is_sealed = state->blocks.reserved_index != 0,
         .has_open_choices = state->seal.open_ms != 0,
         .replay = state->archive.replay,
@@ -231,16 +234,6 @@ bool tide__state_lists_block(struct shard_state *state, struct tide_slice name)
     is_listed = tide__catalog_has(&state->blocks, name) || tide__catalog_has(&state->marked, name);
     pthread_rwlock_unlock(&state->lock);
     return is_listed;
-}
-
-int64_t tide__state_oldest_hot(struct shard_state *state, enum tide_signal_id signal)
-{
-    int64_t oldest_ms;
-
-    pthread_rwlock_rdlock(&state->lock);
-    oldest_ms = tide__hot_times(&state->blocks, signal).min_ms;
-    pthread_rwlock_unlock(&state->lock);
-    return oldest_ms;
 }
 
 size_t tide__state_count_blocks(struct shard_state *state, enum tide_signal_id signal)

@@ -13,6 +13,7 @@
 
 struct head;
 struct last_manifest;
+struct tide_objects;
 struct shard_settings;
 struct shard_state;
 
@@ -65,8 +66,8 @@ int64_t tide__state_ended_before(struct shard_state *state, enum tide_signal_id 
 /* ---- Single values ---- */
 
 struct state_summary {
-    size_t block_count;    /* The live blocks of all signals. */
-    uint64_t hot_bytes;    /* The size of those that are in the hot store. */
+    size_t block_count; /* The live blocks of all signals. */
+    uint64_t block_bytes;
     bool is_sealed;        /* A flush has begun, and not ended. */
     bool has_open_choices; /* The last flush leaves samples in the heads for an HA replica. */
     bool awaits_listing;   /* It does not know yet which times it has to replay. */
@@ -88,8 +89,6 @@ struct tide_slice tide__state_owner_label(struct shard_state *state, struct tide
 bool tide__state_has_block(struct shard_state *state, struct tide_slice name);
 /* Returns whether it has a live or a marked one. */
 bool tide__state_lists_block(struct shard_state *state, struct tide_slice name);
-/* Does what tide__oldest_hot_ms() does. It goes through the whole catalog. */
-int64_t tide__state_oldest_hot(struct shard_state *state, enum tide_signal_id signal);
 /* Returns the number of live blocks of a signal. It goes through the whole catalog. */
 size_t tide__state_count_blocks(struct shard_state *state, enum tide_signal_id signal);
 
@@ -101,9 +100,10 @@ enum upload_state {
 /* Returns what the log knows of an announced upload. */
 enum upload_state tide__state_upload(struct shard_state *state, uint64_t id);
 
-/* Copies the last manifest of each tier into `out`, and returns the incarnation that goes with
- * them. */
-uint64_t tide__state_last_manifests(struct shard_state *state, struct last_manifest *out);
+/* Gets the last manifest of the shard for a store, which may be NULL. Returns the incarnation that
+ * goes with it. */
+uint64_t tide__state_last_manifest(struct shard_state *state, struct tide_objects *store,
+                                   struct last_manifest *out);
 /* These return what tide__shard_settings_keep_less() does for a change from and to the settings in
  * force. */
 bool tide__state_keeps_more_than(struct shard_state *state, const struct shard_settings *other);

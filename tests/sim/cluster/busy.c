@@ -121,7 +121,7 @@ static void create(int ingesters, int64_t shards)
 {
     workloads_configure((struct workload_plan){.history_us = SIM_HOUR, .is_busy = true});
     if (swarm_is_on("busy bucket", 70))
-        stores_configure(true, false);
+        stores_configure();
     cluster_configure("shards=%" PRId64, shards);
     cluster_configure("storage.checkpoint_threshold=64KiB");
     cluster_configure("storage.memory_limit=%" PRId64, MEMORY_LIMIT_BYTES);

@@ -152,7 +152,7 @@ void crash_points_run(void)
 
     workloads_configure((struct workload_plan){SIM_HOUR, .skips_hours = true});
     if (asks_for_flushes || sim_one_in(3))
-        stores_configure(true, false);
+        stores_configure();
     cluster_configure("shards=1");
     cluster_configure("storage.checkpoint_threshold=64KiB");
     /* A cluster would hide a damaged replica by replacing it. */

@@ -93,14 +93,12 @@ static void lose_disks_and_attach(int64_t archived_us)
     for (int i = 0; i < ingester_count; i++)
         sim_disk_replace(&sim_machines[i]);
     is_spoiled = archived_us == 0 && swarm_is_on("a spoiled segment", 30) &&
-                 sim_s3_spoil_segment(stores_have_hot_bucket() ? "hot" : "cold", sim_one_in(2));
+                 sim_s3_spoil_segment(STORES_BUCKET, sim_one_in(2));
     point_us = stores_recovery_point(is_spoiled ? "check" : "show");
     /* An ingester without writes uploads nothing, so the point of its shards may be older. */
     if (cluster_is_single() && archived_us != 0 && point_us < archived_us)
         sim_fail("the WAL archive lacks writes before %.3f", (double)archived_us / SIM_SECOND);
     model_lose_disks(point_us > archived_us ? point_us : archived_us);
-    if (!stores_have_hot_bucket()) /* The marked blocks on the disks are lost. */
-        model_forget_restorable();
     if (!cluster_is_single())
         ingester_count = (int)sim_between(3, 4);
     cluster_configure("%s", next_takeover());
@@ -138,8 +136,8 @@ void disasters_lose_all_disks(void)
 
     if (sim_one_in(2))
         operations_leave_tombstones();
-    /* Without a fault since the last flush there is no gap, but a cold store gets flushes late. */
-    if (stores_have_hot_bucket() && sim_one_in(3)) {
+    /* Without a fault since the last flush there is no gap. */
+    if (sim_one_in(3)) {
         stores_flush();
         archived_us = sim_now();
         sim_sleep(ARCHIVE_DELAY_US);
@@ -173,15 +171,9 @@ static void move_on(void)
         operations_leave_tombstones();
 }
 
-/* A flush waits for a takeover or a recovery, and with them for the adoption of the manifests. But
- * it does not wait for a cold store, and so leaves what is replayed from there in the heads. The
- * dry run of a deletion does. */
+/* A flush waits for a takeover or a recovery, and with them for the adoption of the manifests. */
 static void await_adoption(void)
 {
-    if (!stores_have_hot_bucket()) {
-        cluster_compact();
-        cluster_post("/api/v1/admin/tsdb/delete_series?match[]=m&dry_run=true");
-    }
     stores_flush();
     cluster_expect_fences(false);
     cluster_await_stable();
@@ -220,9 +212,7 @@ void disasters_roll_back(void)
     for (int i = 0; i < ingester_count; i++)
         sim_disk_restore(&sim_machines[i], snapshots[i]);
     queries_expect_results(false);
-    model_roll_back(snapshot_us, archived_us, !stores_have_hot_bucket());
-    if (!stores_have_hot_bucket())
-        model_forget_restorable();
+    model_roll_back(snapshot_us, archived_us);
     cluster_expect_fences(true);
     start_all();
     if (sim_one_in(3))
@@ -290,8 +280,7 @@ static void outlive_clones(void)
 /* Returns when shard 0 has a manifest that was logged after this call. A heartbeat is one. */
 static void await_later_manifest(void)
 {
-    const struct newest_manifest *newest =
-        &newest_manifests[stores_have_hot_bucket() ? BUCKET_HOT : BUCKET_COLD][0];
+    const struct newest_manifest *newest = &newest_manifests[0];
 
     for (int i = 0; i < 2; i++) { /* The first one may have been on its way already. */
         const uint64_t number = newest->id.number;
@@ -402,7 +391,7 @@ void disasters_recover(void)
     survivor->cut_off = 0;
     queries_expect_results(false);
     await_silence(); /* Its late response may complete a write whose other part is lost. */
-    model_roll_back(current_us, stores_recovery_point("show"), false);
+    model_roll_back(current_us, stores_recovery_point("show"));
     if (ingester_count > 3) /* It lacks some shards. */
         model_lose_disks(0);
     if (!recover_without_all_but(survivor)) {

@@ -266,7 +266,7 @@ static const struct fault *inject(struct sim_machine *machine)
     else
         machine->disk_fault = fault->disk;
     /* On local disks, the deletion delay yields to the need for space. */
-    if (fault->disk == SIM_DISK_FULL && !stores_have_hot_bucket())
+    if (fault->disk == SIM_DISK_FULL && !stores_have_bucket())
         model_forget_restorable();
     sim_log("fault of %s: %s; cut off from %#x", machine->name, fault->name, machine->cut_off);
     return fault;
@@ -391,7 +391,7 @@ void faults_fill_disks(void)
     sim_log("the disks of all ingesters are full");
     for (int i = 0; i < ingester_count; i++)
         sim_machines[i].disk_fault = SIM_DISK_FULL;
-    if (!stores_have_hot_bucket())
+    if (!stores_have_bucket())
         model_forget_restorable();
     faults_pass_time(SIM_MINUTE);
     for (int i = 0; i < ingester_count; i++)

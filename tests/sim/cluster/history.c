@@ -45,14 +45,10 @@ static void add_clients(void)
     workload_add(dashboards, 0, 3);
 }
 
-static void create(int ingesters, bool needs_hot_bucket)
+static void create(int ingesters)
 {
-    const bool has_hot_bucket = needs_hot_bucket || !sim_one_in(3);
-
-    /* The end of the delay erases a cold block, even if the rest of its data has not moved again.
-     */
-    deletion_delay_us = (has_hot_bucket && sim_one_in(2) ? 4 : 48) * SIM_HOUR;
-    stores_configure(has_hot_bucket, !has_hot_bucket || sim_one_in(2));
+    deletion_delay_us = (sim_one_in(2) ? 4 : 48) * SIM_HOUR;
+    stores_configure();
     cluster_configure("shards=%" PRId64, sim_between(1, 2));
     cluster_configure("blocks.deletion_delay=%" PRId64 "h", deletion_delay_us / SIM_HOUR);
     cluster_configure("blocks.downsample=%s", sim_one_in(2) ? "true" : "false");
@@ -106,7 +102,7 @@ static void live_through(void (*disaster)(void))
 
 void history_ordinary(void)
 {
-    create(random_size(), false);
+    create(random_size());
     begin_checks();
     operations_run(5);
     check_all();
@@ -114,25 +110,25 @@ void history_ordinary(void)
 
 void history_all_disks_lost(void)
 {
-    create(random_size(), false);
+    create(random_size());
     live_through(disasters_lose_all_disks);
 }
 
 void history_rollback(void)
 {
-    create(random_size(), false);
+    create(random_size());
     live_through(disasters_roll_back);
 }
 
 void history_clone(void)
 {
-    create(random_size(), false);
+    create(random_size());
     live_through(disasters_clone);
 }
 
 void history_recover(void)
 {
-    create(sim_one_in(3) ? 4 : 3, true);
+    create(sim_one_in(3) ? 4 : 3);
     live_through(disasters_recover);
 }
 
@@ -164,7 +160,7 @@ static void await_next_level(void)
  * a downgrade in between, and then begins the next level. */
 void history_upgrade(void)
 {
-    create(random_size(), false);
+    create(random_size());
     cluster_compact();
     workload_await_deletions();
     cluster_compact();

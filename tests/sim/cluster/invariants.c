@@ -30,14 +30,11 @@ static bool is_of_backup(const struct sim_object *object)
 
 /* ---- Writes ---- */
 
-static void check_listed(const struct sim_object *manifest, enum bucket bucket,
-                         struct tide_map *list)
+static void check_listed(const struct sim_object *manifest, struct tide_map *list)
 {
     TIDE_MAP_EACH (struct listed_block, block, list) {
         struct known_block *known = tide_map_get(&known_blocks, tide_slice_str(block->key));
 
-        if (!manifests_cover(bucket, block))
-            continue;
         if (block->state <= BLOCK_RESTORABLE && sim_s3_find(block->key) == NULL)
             sim_fail("%s lists %s, which does not exist", manifest->key, block->key);
         if (known == NULL) {
@@ -52,7 +49,7 @@ static void check_listed(const struct sim_object *manifest, enum bucket bucket,
 /* A manifest from after a split lacks the keys of the child, so that must have one of its own. */
 static void check_children(const struct sim_object *manifest, struct manifest_id id)
 {
-    const struct newest_manifest *of_shards = newest_manifests[id.bucket];
+    const struct newest_manifest *of_shards = newest_manifests;
 
     for (unsigned child = 0; child < MANIFEST_SHARDS_MAX; child++)
         if (of_shards[id.shard].is_child[child] && of_shards[child].id.number == 0)
@@ -87,18 +84,18 @@ static void check_write(const struct sim_object *object, const struct tide_buf *
         sim_fail("%s was overwritten", object->key);
     if (!manifests_parse_key(object->key, &id) || !manifests_note(id))
         return;
-    if (!catalogs_has(manifests_fingerprint(&newest_manifests[id.bucket][id.shard])))
+    if (!catalogs_has(manifests_fingerprint(&newest_manifests[id.shard])))
         sim_fail("%s describes a catalog that its shard has never had", object->key);
     check_children(object, id);
-    check_listed(object, id.bucket, &newest_manifests[id.bucket][id.shard].live);
-    check_listed(object, id.bucket, &newest_manifests[id.bucket][id.shard].marked);
+    check_listed(object, &newest_manifests[id.shard].live);
+    check_listed(object, &newest_manifests[id.shard].marked);
 }
 
 /* ---- Deletions ---- */
 
 static void check_manifest_deletion(const struct sim_object *object, struct manifest_id id)
 {
-    const struct newest_manifest *newest = &newest_manifests[id.bucket][id.shard];
+    const struct newest_manifest *newest = &newest_manifests[id.shard];
 
     if (id.chain == newest->id.chain && id.number >= newest->snapshot_number)
         sim_fail("%s is deleted, although it is in the newest chain", object->key);

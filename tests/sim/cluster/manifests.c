@@ -1,4 +1,5 @@
 #include "manifests.h"
+#include "stores.h"
 
 #include "catalogs.h"
 #include "cluster.h"
@@ -15,12 +16,10 @@
 
 #define MAGIC "TIDEMNFT"
 
-struct newest_manifest newest_manifests[BUCKETS][MANIFEST_SHARDS_MAX];
-static const char *const bucket_names[BUCKETS] = {"hot", "cold"};
+struct newest_manifest newest_manifests[MANIFEST_SHARDS_MAX];
 
 bool manifests_parse_key(const char *key, struct manifest_id *out)
 {
-    out->bucket = strncmp(key, "cold/", strlen("cold/")) == 0 ? BUCKET_COLD : BUCKET_HOT;
     return sscanf(strchr(key, '/'), "/store/manifests/%u/%" SCNu64 "-%" SCNx64, &out->shard,
                   &out->number, &out->chain) == 3;
 }
@@ -30,7 +29,7 @@ static const struct sim_object *find(struct manifest_id id, const char *suffix)
     char key[KEY_BYTES];
 
     snprintf(key, sizeof(key), "%s/store/manifests/%u/%020" PRIu64 "-%016" PRIx64 ".%s",
-             bucket_names[id.bucket], id.shard, id.number, id.chain, suffix);
+             STORES_BUCKET, id.shard, id.number, id.chain, suffix);
     return sim_s3_find(key);
 }
 
@@ -46,8 +45,7 @@ static void put_block(struct tide_map *list, const History__Block *message)
     (void)tide_block_name_target(name, &target);
     block->state = (enum block_state)message->state;
     block->index = message->entry->index;
-    block->bucket = tide_block_name_is_cold(name) ? BUCKET_COLD : BUCKET_HOT;
-    snprintf(block->key, sizeof(block->key), "%s/%s", bucket_names[block->bucket], target.text);
+    snprintf(block->key, sizeof(block->key), "%s/%s", STORES_BUCKET, target.text);
 }
 
 static void apply_changes(struct newest_manifest *newest, bool is_marked, ProtobufCBinaryData bytes,
@@ -132,7 +130,7 @@ static void read_chain(struct newest_manifest *newest, struct manifest_id last)
         id.number--;
     if (find(id, "snapshot") == NULL)
         sim_fail("the newest chain of shard %u in the %s bucket lacks manifest %" PRIu64, id.shard,
-                 bucket_names[id.bucket], id.number);
+                 STORES_BUCKET, id.number);
     newest->snapshot_number = id.number;
     newest->tombstones_hash = 0;
     tide_map_clear(&newest->live, tide_mem_free);
@@ -147,7 +145,7 @@ bool manifests_note(struct manifest_id id)
     struct newest_manifest *newest;
 
     TIDE_ASSERT(id.shard < MANIFEST_SHARDS_MAX);
-    newest = &newest_manifests[id.bucket][id.shard];
+    newest = &newest_manifests[id.shard];
     if (id.number < newest->id.number ||
         (id.number == newest->id.number && id.chain <= newest->id.chain))
         return false;
@@ -174,16 +172,11 @@ uint64_t manifests_fingerprint(struct newest_manifest *newest)
            hash_of_blocks(&newest->marked);
 }
 
-bool manifests_cover(enum bucket bucket, const struct listed_block *block)
-{
-    return bucket == BUCKET_HOT || block->bucket == BUCKET_COLD;
-}
-
-static enum block_state lowest_state(struct tide_map *list, enum bucket bucket, const char *key,
+static enum block_state lowest_state(struct tide_map *list, const char *key,
                                      enum block_state lowest)
 {
     TIDE_MAP_EACH (struct listed_block, block, list)
-        if (block->state < lowest && manifests_cover(bucket, block) && strcmp(block->key, key) == 0)
+        if (block->state < lowest && strcmp(block->key, key) == 0)
             lowest = block->state;
     return lowest;
 }
@@ -192,22 +185,19 @@ enum block_state manifests_state_of(const char *key)
 {
     enum block_state lowest = BLOCK_UNLISTED;
 
-    for (enum bucket bucket = 0; bucket < BUCKETS; bucket++) {
-        for (unsigned shard = 0; shard < MANIFEST_SHARDS_MAX; shard++) {
-            struct newest_manifest *newest = &newest_manifests[bucket][shard];
+    for (unsigned shard = 0; shard < MANIFEST_SHARDS_MAX; shard++) {
+        struct newest_manifest *newest = &newest_manifests[shard];
 
-            lowest = lowest_state(&newest->live, bucket, key, lowest);
-            lowest = lowest_state(&newest->marked, bucket, key, lowest);
-        }
+        lowest = lowest_state(&newest->live, key, lowest);
+        lowest = lowest_state(&newest->marked, key, lowest);
     }
     return lowest;
 }
 
 void manifests_print(void)
 {
-    for (enum bucket bucket = 0; bucket < BUCKETS; bucket++)
-        for (unsigned shard = 0; shard < MANIFEST_SHARDS_MAX; shard++)
-            TIDE_MAP_EACH (struct listed_block, block, &newest_manifests[bucket][shard].live)
-                sim_log("the %s manifest of shard %u lists %s with index %" PRIu64,
-                        bucket_names[bucket], shard, block->key, block->index);
+    for (unsigned shard = 0; shard < MANIFEST_SHARDS_MAX; shard++)
+        TIDE_MAP_EACH (struct listed_block, block, &newest_manifests[shard].live)
+            sim_log("the %s manifest of shard %u lists %s with index %" PRIu64, STORES_BUCKET,
+                    shard, block->key, block->index);
 }

@@ -10,7 +10,6 @@
 #define KEY_BYTES 512
 #define MANIFEST_SHARDS_MAX 64
 
-enum bucket { BUCKET_HOT, BUCKET_COLD, BUCKETS };
 /* These are the states of history.Block, and a last one for a block that nothing lists. */
 enum block_state { BLOCK_LIVE, BLOCK_RESTORABLE, BLOCK_FINAL, BLOCK_DELETED, BLOCK_UNLISTED };
 
@@ -18,12 +17,10 @@ struct listed_block {
     struct tide_map_node node; /* Its key is the name, which may be that of a link. */
     enum block_state state;
     uint64_t index;
-    enum bucket bucket;
     char key[KEY_BYTES]; /* Its object has this key. */
 };
 
 struct manifest_id {
-    enum bucket bucket;
     unsigned shard;
     uint64_t number, chain;
 };
@@ -35,7 +32,7 @@ struct newest_manifest {
     uint64_t range_hash, tombstones_hash; /* These are parts of its fingerprint. */
     bool is_child[MANIFEST_SHARDS_MAX];   /* By shard: a split has given it keys of this one. */
 };
-extern struct newest_manifest newest_manifests[BUCKETS][MANIFEST_SHARDS_MAX];
+extern struct newest_manifest newest_manifests[MANIFEST_SHARDS_MAX];
 
 /* Returns whether a key is that of a manifest, and then gets its id. */
 bool manifests_parse_key(const char *key, struct manifest_id *out);
@@ -46,9 +43,6 @@ bool manifests_note(struct manifest_id id);
 uint64_t manifests_fingerprint(struct newest_manifest *newest);
 /* Returns the lowest state in which the newest manifests list the object of a block. */
 enum block_state manifests_state_of(const char *key);
-/* Returns whether a manifest in a bucket speaks for a block. Hot blocks are deleted whatever the
- * cold store lists. */
-bool manifests_cover(enum bucket bucket, const struct listed_block *block);
 /* Prints all live blocks, which helps to explain a failure. */
 void manifests_print(void);
 

@@ -269,12 +269,12 @@ void model_lose_disks(int64_t archived_us)
             forget(item);
 }
 
-void model_roll_back(int64_t snapshot_us, int64_t archived_us, bool had_blocks)
+void model_roll_back(int64_t snapshot_us, int64_t archived_us)
 {
     note_loss(0);
     EACH_ITEM (item) {
         /* The disks keep what they had, even if it was deleted after the snapshot. */
-        const bool was_on_disks = had_blocks || item->stored_us >= snapshot_us;
+        const bool was_on_disks = item->stored_us >= snapshot_us;
         const bool may_be_back = item->presence != ITEM_PRESENT && was_on_disks;
 
         if (item->changed_us >= snapshot_us && (!is_in_store(item) || may_be_back) &&

@@ -114,9 +114,9 @@ void model_forget_restorable(void);
 void model_undelete_expired(struct client *client);
 /* Notes that only the object store is left, whose WAL archive has the writes before a time. */
 void model_lose_disks(int64_t archived_us);
-/* Notes that only the object store is left, and the disks as they were at this time. had_blocks:
- * the hot store is on these disks. The WAL archive has the writes before archived_us. */
-void model_roll_back(int64_t snapshot_us, int64_t archived_us, bool had_blocks);
+/* Notes that only the object store is left, and the disks as they were at this time.
+ * The WAL archive has the writes before archived_us. */
+void model_roll_back(int64_t snapshot_us, int64_t archived_us);
 /* The disks are copied for a clone, whose blocks the original will adopt. */
 void model_clone(void);
 

@@ -95,20 +95,10 @@ static void purge(void)
 {
     const char *example = NULL;
     size_t left, left_before = SIZE_MAX;
-    int64_t flush_us, late_us[CLIENTS_MAX] = {0};
 
     workload_await_deletions();
     workload_hold_deletions(true);
-    flush_us = sim_now();
     stores_flush();
-    /* A purge erases a cold block even if the rest of its data is back on the disks for now. */
-    if (model_stored_since() < flush_us) {
-        workload_hold_deletions(false);
-        return;
-    }
-    /* A compacted cold block stays while late writes keep a hot block over its time
-     * (docs/reference/deletion.md#erasure). */
-    limit_lateness(0, late_us);
     invariants_note_garbage();
     model_forget_restorable();
     cluster_post(PURGE);
@@ -124,7 +114,6 @@ static void purge(void)
         cluster_post(PURGE);
         sim_sleep(1500 * SIM_MS);
     }
-    restore_lateness(late_us);
     workload_hold_deletions(false);
 }
 
@@ -151,7 +140,7 @@ static void disturb_s3(void)
 /* There are new marks, and no room for a manifest. */
 static void fill_disks(void)
 {
-    if (stores_have_hot_bucket()) { /* See purge(). */
+    if (stores_have_bucket()) {
         workload_hold_deletions(true);
         model_forget_restorable();
         cluster_post(PURGE);

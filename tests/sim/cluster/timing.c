@@ -227,7 +227,7 @@ void timing_bucket_reads(void)
     size_t count_before;
 
     sim_set_processor_slowness(1);
-    stores_configure(true, false);
+    stores_configure();
     create_idle_cluster();
     for (struct sim_machine *machine = sim_machines; machine <= GATEWAY; machine++)
         machine->latency_us = machine->sync_us = FAST_US;

@@ -471,7 +471,7 @@ def downsample(system, model, enabled, restart):
 
 @operation(3, after=["1h", "1h", "20d"], restart=BOTH)
 def tiering(system, model, after, restart):
-    """From now on, old blocks move to a cold store during the other steps."""
+    """The blocks migrate to tiering.store during the other steps."""
     configure(system, model, restart, tiering=after)
 
 

@@ -86,7 +86,7 @@ class System:
         """Replaces the store by an empty one with the default retention."""
         self.destroy()
         self.shards = shards
-        self.cold_store = tempfile.mkdtemp(prefix="cold-", dir=self.folder.name)
+        self.tiering_store = tempfile.mkdtemp(prefix="tiering-", dir=self.folder.name)
         if self.clustered:
             self.cluster = Cluster(
                 ingesters=0,
@@ -227,7 +227,7 @@ class System:
             "retention_5m": settings["retention"],
             "retention_1h": keep,
         }
-        tiering = {"store": self.cold_store, "after": settings["tiering"], "interval": "50ms"}
+        tiering = {"store": self.tiering_store, "after": settings["tiering"], "interval": "50ms"}
         tiering = ["%s: %s" % pair for pair in tiering.items() if settings["tiering"]]
         selectors = SELECTORS if settings["selector"] else ""
         if self.clustered:

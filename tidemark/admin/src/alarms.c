@@ -373,9 +373,8 @@ struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,
 static bool only_fills(const struct tide_cluster_map *map)
 {
     const struct tide_slice settings = tide_buf_view(&map->settings);
-    const struct tide_slice store = tide_settings_get(settings, TIDE_SLICE("blocks.store"));
 
-    return (store.len == 0 || tide_slice_eq(store, TIDE_SLICE("none"))) &&
+    return tide_cluster_map_store(map).len == 0 &&
            tide_slice_eq(tide_settings_get(settings, TIDE_SLICE("retention")), TIDE_SLICE("0s"));
 }
 

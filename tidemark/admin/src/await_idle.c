@@ -26,8 +26,8 @@
 
 #include <stdatomic.h>
 
-/* Some work changes no counter, but lets other work begin. For example, the manifest of the cold
- * store lets the worker of the hot store delete blocks. A further round sees that. */
+/* Some work changes no counter, but lets other work begin. For example, the end of a migration
+ * lets the writer store its manifests. A further round sees that. */
 #define QUIET_ROUNDS 2u
 /* The pause between two polls doubles from the first to the second. */
 #define POLL_MS_MIN 2

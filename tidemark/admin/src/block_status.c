@@ -16,9 +16,8 @@
 
 struct sum {
     uint64_t blocks, bytes, samples;
-    uint64_t log_bytes, log_lines;    /* `bytes` includes the first. */
-    uint64_t trace_bytes, spans;      /* The same. */
-    uint64_t cold_blocks, cold_bytes; /* The part that is in the cold store. */
+    uint64_t log_bytes, log_lines; /* `bytes` includes the first. */
+    uint64_t trace_bytes, spans;   /* The same. */
     int64_t min_ms, max_ms;
 };
 
@@ -53,10 +52,6 @@ static void add(struct sum *sum, const struct tide_block_entry *block)
     sum->max_ms = sum->blocks == 0 || block->max_ms > sum->max_ms ? block->max_ms : sum->max_ms;
     sum->blocks++;
     sum->bytes += bytes;
-    if (tide_block_name_is_cold(block->name)) {
-        sum->cold_blocks++;
-        sum->cold_bytes += bytes;
-    }
     if (block->signal == TIDE_SIGNAL_LOGS) {
         sum->log_bytes += bytes;
         sum->log_lines += items;
@@ -141,10 +136,6 @@ static void json_sum(struct tide_json *json, const struct sum *sum)
     tide_json_field_u64(json, "blocks", sum->blocks);
     tide_json_field_u64(json, "bytes", sum->bytes);
     tide_json_field_u64(json, "samples", sum->samples);
-    if (sum->cold_blocks > 0) {
-        tide_json_field_u64(json, "coldBlocks", sum->cold_blocks);
-        tide_json_field_u64(json, "coldBytes", sum->cold_bytes);
-    }
     if (sum->log_lines > 0) {
         tide_json_field_u64(json, "logBytes", sum->log_bytes);
         tide_json_field_u64(json, "logLines", sum->log_lines);

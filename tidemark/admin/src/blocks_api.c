@@ -113,8 +113,8 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
 /* Returns the object of a block, or NULL if the listing lacks it. */
 static struct object *object_of(const struct search *search, struct tide_slice name)
 {
-    const bool has_own_link =
-        tide_objects_is_peerstore(search->api->objects) && !tide_block_name_is_cold(name);
+    const bool has_own_link = tide_objects_is_peerstore(search->api->objects) &&
+                              !tide_objects_is_cold(search->api->objects, name);
     struct tide_block_name target;
 
     (void)tide_block_name_target(name, &target);

@@ -136,18 +136,17 @@ uint32_t tide_cluster_nodes_missing_for_drain(const struct tide_cluster_map *map
     return is_draining && active < map->replication ? map->replication - active : 0;
 }
 
-static bool has_blocks_on_disks(const struct tide_buf *settings)
+static bool is_on_disks(struct tide_slice store)
 {
-    return tide_slice_eq(tide_settings_get(tide_buf_view(settings), TIDE_SLICE("blocks.store")),
-                         TIDE_SLICE("cluster"));
+    return tide_slice_eq(store, TIDE_SLICE("cluster"));
 }
 
 /* While blocks migrate from or to the ingesters' disks, they are not repaired there. So a new
  * ingester does not make up for a lost one, although its reports say that it lacks nothing. */
 static bool is_repair_paused(const struct tide_cluster_map *map)
 {
-    return map->previous_store_id != 0 &&
-           (has_blocks_on_disks(&map->previous_store) || has_blocks_on_disks(&map->settings));
+    return map->previous_store_id != 0 && (is_on_disks(tide_cluster_map_previous_store(map)) ||
+                                           is_on_disks(tide_cluster_map_store(map)));
 }
 
 bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tide_diag *diag)
@@ -360,12 +359,10 @@ enum tide_err tide_replication_ready(const struct tide_cluster_status *status, u
 struct tide__store_migration tide__store_migration(const struct tide_cluster_status *status)
 {
     const struct tide_cluster_map *map = status->map;
-    const struct tide_slice key = TIDE_SLICE("blocks.store");
-    struct tide__store_migration out = {
-        .some = map->previous_store_id != 0,
-        .from = tide_settings_get(tide_buf_view(&map->previous_store), key),
-        .to = tide_settings_get(tide_buf_view(&map->settings), key),
-        .failure = ""};
+    struct tide__store_migration out = {.some = map->previous_store_id != 0,
+                                        .from = tide_cluster_map_previous_store(map),
+                                        .to = tide_cluster_map_store(map),
+                                        .failure = ""};
 
     for (uint32_t shard = 0; shard < map->shard_count && out.some; shard++) {
         const struct tide_shard_state state = tide_shard_state(status, shard);

@@ -666,16 +666,16 @@ static const struct config_key keys[] = {
      .default_help = "`48h`"},
     {"blocks.archive_interval", CONFIG_DURATION, AT(blocks_archive_interval_ms), NULL, SHARED,
      .help = "How often acknowledged writes are uploaded to the "
-             "[WAL archive](recovery.md#wal-archive), if `blocks.store` or `tiering.store` is outside "
+             "[WAL archive](recovery.md#wal-archive), if the store is outside "
              "of the data directories. At least `1s`; `0` turns it off.",
      .default_help = "`10s`"},
     {"blocks.read_only", CONFIG_BOOL, AT(blocks_read_only), NULL, CONFIG_CLUSTER_WIDE,
      .help = "[Follows another installation](../how-to/disaster-recovery.md#read-only) that writes to "
-             "`blocks.store` and `tiering.store`, and changes nothing there.",
+             "the store, and changes nothing there.",
      .default_help = "`false`"},
     {"blocks.take_over", CONFIG_INTEGER, AT(blocks_take_over), NULL, SHARED,
      .help = "[Makes this installation the writer](../how-to/disaster-recovery.md#taking-over) of "
-             "`blocks.store` and `tiering.store`, with this epoch. It has no effect once they have "
+             "the store, with this epoch. It has no effect once that has "
              "reached that epoch, so it may stay in the configuration.",
      .max = 999000, .default_help = "none"},
     {"blocks.require_history", CONFIG_BOOL, AT(blocks_require_history), NULL, 0,
@@ -751,41 +751,41 @@ static const struct config_key keys[] = {
 
     /* ---- tiering ---- */
 
-    {"tiering.store", CONFIG_STRING, AT(cold_store.url), NULL, SHARED,
-     .help = "The cold store, to which old blocks move: the URL of a bucket as in `blocks.store`, "
-             "or an absolute path. A change does not migrate the blocks that are there.",
+    {"tiering.store", CONFIG_STRING, AT(tiering_store.url), NULL, SHARED,
+     .help = "The store in place of `blocks.store`, with a large cache on the disks: the URL of a "
+             "bucket, or an absolute path. Setting or changing it migrates the blocks.",
      .default_help = "no tiering"},
-    {"tiering.after", CONFIG_RETENTION, AT(tiering.after_ms), NULL, SHARED,
-     .help = "A block moves to the cold store when all its data is older than this.",
+    {"tiering.after", CONFIG_RETENTION, AT(tiering_store.keep_ms), NULL, SHARED,
+     .help = "The disk cache keeps the blocks with data of this time, if they are in a bucket.",
      .min = 1000, .default_help = "`30d`"},
-    {"tiering.interval", CONFIG_DURATION, AT(tiering.interval_ms), NULL, SHARED,
-     .help = "How often ingesters look for blocks to move. A block moves when it is found for the "
-             "second time, so that late data can be compacted first.",
+    {"tiering.interval", CONFIG_DURATION, AT(tiering_interval_ms), NULL, SHARED,
+     .help = "How often ingesters bring the disk cache up to date.",
      .min = 10, .default_help = "`1m`"},
-    {"tiering.s3.endpoint", CONFIG_STRING, AT(cold_store.endpoint), NULL,
+    {"tiering.s3.endpoint", CONFIG_STRING, AT(tiering_store.endpoint), NULL,
      SHARED,
-     .help = "As `blocks.s3.endpoint`, for the cold store."},
-    {"tiering.s3.region", CONFIG_STRING, AT(cold_store.region), NULL,
+     .help = "As `blocks.s3.endpoint`, for `tiering.store`."},
+    {"tiering.s3.region", CONFIG_STRING, AT(tiering_store.region), NULL,
      SHARED,
-     .help = "As `blocks.s3.region`, for the cold store."},
-    {"tiering.s3.access_key_id", CONFIG_STRING, AT(cold_store.access_key), NULL,
+     .help = "As `blocks.s3.region`, for `tiering.store`."},
+    {"tiering.s3.access_key_id", CONFIG_STRING, AT(tiering_store.access_key), NULL,
      CONFIG_RELOADS_STANDALONE,
-     .help = "As `blocks.s3.access_key_id`, for the cold store."},
-    {"tiering.s3.secret_access_key", CONFIG_STRING, AT(cold_store.secret_key), NULL,
+     .help = "As `blocks.s3.access_key_id`, for `tiering.store`."},
+    {"tiering.s3.secret_access_key", CONFIG_STRING, AT(tiering_store.secret_key), NULL,
      CONFIG_RELOADS_STANDALONE | CONFIG_SECRET,
-     .help = "As `blocks.s3.secret_access_key`, for the cold store."},
-    {"tiering.s3.path_style", CONFIG_BOOL, AT(cold_store.path_style), NULL,
+     .help = "As `blocks.s3.secret_access_key`, for `tiering.store`."},
+    {"tiering.s3.path_style", CONFIG_BOOL, AT(tiering_store.path_style), NULL,
      SHARED,
-     .help = "As `blocks.s3.path_style`, for the cold store.", .default_help = "`false`"},
-    {"tiering.s3.sse", CONFIG_STRING, AT(cold_store.sse), NULL,
+     .help = "As `blocks.s3.path_style`, for `tiering.store`.", .default_help = "`false`"},
+    {"tiering.s3.sse", CONFIG_STRING, AT(tiering_store.sse), NULL,
      CONFIG_RELOADS_STANDALONE,
-     .help = "As `blocks.s3.sse`, for the cold store."},
-    {"tiering.s3.sse_kms_key_id", CONFIG_STRING, AT(cold_store.sse_kms_key_id), NULL,
+     .help = "As `blocks.s3.sse`, for `tiering.store`."},
+    {"tiering.s3.sse_kms_key_id", CONFIG_STRING, AT(tiering_store.sse_kms_key_id), NULL,
      CONFIG_RELOADS_STANDALONE,
-     .help = "As `blocks.s3.sse_kms_key_id`, for the cold store."},
-    {"tiering.s3.storage_class", CONFIG_STRING, AT(cold_store.storage_class), NULL,
+     .help = "As `blocks.s3.sse_kms_key_id`, for `tiering.store`."},
+    {"tiering.s3.storage_class", CONFIG_STRING, AT(tiering_store.storage_class), NULL,
      CONFIG_RELOADS_STANDALONE,
-     .help = "As `blocks.s3.storage_class`, for the cold store."},
+     .help = "As `blocks.s3.storage_class`, but only for blocks that are fully compacted or "
+             "older than `tiering.after`."},
 
     /* ---- backup ---- */
 

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #define STORE "blocks.store"
-#define COLD_STORE "tiering.store"
+#define TIERING_STORE "tiering.store"
 #define BACKUP_STORE "backup.store"
 #define DELETION_DELAY_MS (48 * INT64_C(3600000))
 /* An upload may take five seconds, and writes still reach the store within 15. */
@@ -24,6 +24,8 @@ struct tide_objects_options tide_config_store(const struct tide_config *config)
     struct tide_objects_options options = config->s3;
 
     options.url = config->blocks_store;
+    if (config->tiering_store.url != NULL && !config->has_cold_store)
+        options = config->tiering_store;
     options.is_read_only = config->blocks_read_only;
     return options;
 }
@@ -73,7 +75,9 @@ static bool is_relative(const char *url)
 static enum tide_err check_store(const struct tide_config *c, struct tide_diag *diag)
 {
     const char *url = c->blocks_store;
+    struct tide_objects_options options = c->s3;
 
+    options.url = url;
     if (strcmp(url, TIDE_OBJECTS_CLUSTER) == 0)
         return c->in_cluster
                    ? TIDE_OK
@@ -84,30 +88,28 @@ static enum tide_err check_store(const struct tide_config *c, struct tide_diag *
         return tide__config_fail(
             c->values, STORE, diag,
             "\"%s\" is not cluster, none, an absolute path or the URL of a bucket", url);
-    return check_location(c, STORE, tide_config_store(c), diag);
+    return check_location(c, STORE, options, diag);
 }
 
 /* The defaults are not in the table of keys, because they would become settings of every cluster,
- * also of one without a cold store. */
+ * also of one without tiering. */
 static enum tide_err resolve_tiering(struct tide_config *c, struct tide_diag *diag)
 {
-    const char *url = c->cold_store.url;
+    const char *url = c->tiering_store.url;
 
-    if (url == NULL) {
-        c->tiering = (struct tide_tiering){0, 0};
+    if (c->tiering_interval_ms == 0)
+        c->tiering_interval_ms = TIERING_INTERVAL_MS;
+    if (url == NULL)
         return TIDE_OK;
-    }
-    if (c->tiering.after_ms == 0)
-        c->tiering.after_ms = TIERING_AFTER_MS;
-    if (c->tiering.interval_ms == 0)
-        c->tiering.interval_ms = TIERING_INTERVAL_MS;
+    if (c->tiering_store.keep_ms == 0)
+        c->tiering_store.keep_ms = TIERING_AFTER_MS;
     if (is_relative(url))
-        return tide__config_fail(c->values, COLD_STORE, diag,
+        return tide__config_fail(c->values, TIERING_STORE, diag,
                                  "\"%s\" is not an absolute path or the URL of a bucket", url);
     if (is_same_place(url, c->blocks_store))
-        return tide__config_fail(c->values, COLD_STORE, diag,
+        return tide__config_fail(c->values, TIERING_STORE, diag,
                                  "%s is also " STORE "; use another bucket or prefix", url);
-    return check_location(c, COLD_STORE, c->cold_store, diag);
+    return check_location(c, TIERING_STORE, c->tiering_store, diag);
 }
 
 static enum tide_err check_backup_store(const struct tide_config *c, struct tide_diag *diag)
@@ -119,7 +121,7 @@ static enum tide_err check_backup_store(const struct tide_config *c, struct tide
     if (is_relative(url))
         return tide__config_fail(c->values, BACKUP_STORE, diag,
                                  "\"%s\" is not an absolute path or the URL of a bucket", url);
-    if (is_same_place(url, c->blocks_store) || is_same_place(url, c->cold_store.url))
+    if (is_same_place(url, c->blocks_store) || is_same_place(url, c->tiering_store.url))
         return tide__config_fail(c->values, BACKUP_STORE, diag,
                                  "%s is also a store of blocks; use another bucket or prefix", url);
     return check_location(c, BACKUP_STORE, c->backup_store, diag);
@@ -139,7 +141,7 @@ enum tide_err tide__config_resolve_shared(struct tide_config *c, struct tide_dia
         c->blocks_archive_interval_ms < ARCHIVE_INTERVAL_MS_MIN)
         return tide__config_fail(c->values, "blocks.archive_interval", diag,
                                  "must be at least 1s, or 0");
-    c->cold_store.is_read_only = c->blocks_read_only;
+    c->tiering_store.is_read_only = c->blocks_read_only;
     c->blocks_store_is_default = c->blocks_store == NULL && !c->in_cluster;
     if (c->blocks_store_is_default) {
         c->blocks_store = tide_arena_printf(c->arena, "%s/blocks", c->data_dir);

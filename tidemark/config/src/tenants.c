@@ -28,7 +28,8 @@ static size_t override_count(const struct tide_config *c)
 /* If the file of a cluster's process names no store, the cluster settings do. */
 static bool has_blocks(const struct tide_config *c)
 {
-    return c->blocks_store != NULL || tide__config_given(c->values, "blocks.store") == NULL;
+    return tide_config_store(c).url != NULL ||
+           tide__config_given(c->values, "blocks.store") == NULL;
 }
 
 /* ---- Retention ---- */

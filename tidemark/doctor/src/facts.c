@@ -284,7 +284,6 @@ static void read_settings(struct reader *reader, const json_t *data, struct fact
     facts->settings = (struct settings){
         .time_ms = integer_of(reader, data, "timeMs"),
         .blocks = place_of(reader, data, "blockStore"),
-        .tiering = place_of(reader, data, "coldStore"),
         .backup = place_of(reader, data, "backupStore"),
         .backup_interval_ms = integer_of(reader, data, "backupIntervalMs"),
         .deletion_delay_ms = integer_of(reader, data, "deletionDelayMs"),

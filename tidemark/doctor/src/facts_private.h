@@ -65,7 +65,7 @@ struct retention {
 
 struct settings {
     int64_t time_ms; /* The server's wall clock. */
-    struct place blocks, tiering, backup;
+    struct place blocks, backup;
     int64_t backup_interval_ms, deletion_delay_ms, series_limit;
     const struct retention *retentions;
     size_t retention_count;

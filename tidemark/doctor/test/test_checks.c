@@ -40,7 +40,7 @@ static const char *const healthy[SOURCE_COUNT] = {
         "'shards':[{'shard':0,'replicas':[" VOTER(1) "," VOTER(2) "," VOTER(3) "]}]}}",
     [SOURCE_SETTINGS] =
         "{'data':{'timeMs':1800000000000,'querier':true,'blockStore':" BLOCKS ","
-        "'coldStore':" PLACE("") ",'backupStore':" BACKUPS ",'backupIntervalMs':3600000,"
+        "'backupStore':" BACKUPS ",'backupIntervalMs':3600000,"
         "'migrating':false,'readOnly':false,'deletionDelayMs':172800000,'seriesLimit':1000,"
         "'retentions':[{'tenant':'','selectorTimeMs':0,'timeMs':0,'bytes':0},"
         "{'tenant':'shop','selectorTimeMs':0,'timeMs':1296000000,'bytes':0}],"
@@ -191,7 +191,6 @@ static const struct example examples[] = {
     FAILS("object-store", SETTINGS, BLOCKS, PLACE("cluster"), "only on the ingesters' disks"),
     FAILS("object-store", SETTINGS, BLOCKS, PLACE(""), "is none"),
     FAILS("object-store", SETTINGS, BLOCKS, DIRECTORY("/b", "other", "disk-c"), "same file system"),
-    FAILS("object-store", SETTINGS, PLACE(""), DIRECTORY("/b", "tmpfs", "x"), "tiering.store"),
     FAILS("object-store", SETTINGS, "'migrating':false", "'migrating':true", "being copied"),
     PASSES("object-store", SETTINGS, BLOCKS, DIRECTORY("/b", "other", "nfs")),
     UNKNOWN("object-store", SETTINGS, BLOCKS, PLACE("/b"), "cannot examine"),
@@ -216,15 +215,14 @@ static const struct example examples[] = {
     PASSES("backup", GAUGES, "1799999000", "1799989200"),
     UNKNOWN("backup", GAUGES, "1799999000", "1e300", "in the future"),
     FAILS("backup-location", SETTINGS, BACKUPS, PLACE("s3://history/b"), "share their bucket"),
-    FAILS("backup-location", SETTINGS, PLACE(""), PLACE("s3://backups"), "share their bucket"),
+    FAILS("backup-location", SETTINGS, BLOCKS, PLACE("s3://backups"), "share their bucket"),
     FAILS("backup-location", SETTINGS, BACKUPS, DIRECTORY("/b", "other", "disk-a"), "same file"),
     FAILS("backup-location", SETTINGS, BACKUPS, DIRECTORY("/b", "tmpfs", "x"), "is on tmpfs"),
     PASSES("backup-location", SETTINGS, BACKUPS, PLACE("s3://history2/a")),
     PASSES("backup-location", SETTINGS, BACKUPS, PLACE("gs://history/a")),
-    UNKNOWN(
-        "backup-location", SETTINGS, BLOCKS ",'coldStore':" PLACE("") ",'backupStore':" BACKUPS,
-        AT_SERVER("http://s3") ",'coldStore':" PLACE("") ",'backupStore':" AT_SERVER("http://s3/"),
-        "may be the same server"),
+    UNKNOWN("backup-location", SETTINGS, BLOCKS ",'backupStore':" BACKUPS,
+            AT_SERVER("http://s3") ",'backupStore':" AT_SERVER("http://s3/"),
+            "may be the same server"),
     UNKNOWN("backup-location", SETTINGS, BACKUPS, PLACE(""), "does not know where"),
     UNKNOWN("backup-location", SETTINGS, "'querier':true", "'querier':false", "Only a querier"),
     FAILS("retention", SETTINGS, "1296000000", "86400000", "retention of shop is 1d"),

@@ -60,9 +60,9 @@ static void print_config(const struct capacity_plan *plan, const char *bucket, s
         tide_buf_printf(out, "  %s:\n", tide__signals[i].section);
         print_duration(out, "    retention", load->signals[i].retention_s);
     }
-    if (load->cold_after_s > 0) {
+    if (load->cached_s > 0) {
         tide_buf_printf(out, "  tiering:\n    store: s3://%s\n", bucket);
-        print_duration(out, "    after", load->cold_after_s);
+        print_duration(out, "    after", load->cached_s);
     }
     if (load->has_bucket)
         tide_buf_printf(out, "s3:\n  bucket: \"%s\"\n", bucket);

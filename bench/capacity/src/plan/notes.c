@@ -116,7 +116,7 @@ static void add_not_measured(const struct capacity_plan *plan, struct notes *out
     if (plan->nodes > 1 && load->replicas != MEASURED_NODES)
         add(out, "A replication factor of %u. The measured cluster had %d.", load->replicas,
             MEASURED_NODES);
-    if (load->has_bucket || load->cold_after_s > 0)
+    if (load->has_bucket || load->cached_s > 0)
         add(out, "The bucket's requests and traffic. The measured blocks were on disks.");
 }
 

@@ -63,7 +63,7 @@ static double raw_retention_s(const struct capacity_plan *plan)
     return retention_s;
 }
 
-/* Returns the blocks that are younger than age_s. Cold ones leave the disks as if they expired. */
+/* Returns the blocks that are younger than age_s. */
 static struct capacity_blocks blocks_of(const struct capacity_plan *plan, double age_s)
 {
     const struct capacity_load *load = &plan->load;
@@ -92,12 +92,12 @@ static double total_bytes(const struct capacity_plan *plan, double age_s)
     return bytes;
 }
 
-/* Returns one copy of the blocks that are not in the cold store. */
-static double hot_bytes(const struct capacity_plan *plan)
+/* Returns one copy of the blocks that the disks keep, with tiering as a cache. */
+static double local_bytes(const struct capacity_plan *plan)
 {
-    const double cold_after_s = plan->load.cold_after_s;
+    const double cached_s = plan->load.cached_s;
 
-    return total_bytes(plan, cold_after_s > 0 ? cold_after_s : INFINITY);
+    return total_bytes(plan, cached_s > 0 ? cached_s : INFINITY);
 }
 
 static bool downsamples(const struct capacity_load *load)
@@ -164,8 +164,7 @@ static struct capacity_use use_of(const struct capacity_plan *plan, struct deplo
     const double series = share * load->series;
     /* Behind a load balancer, it also receives the series that other nodes store. */
     const double foreign_series = fmax(fmin(load->series, RECEIVER_SERIES_MAX) - series, 0);
-    const double hot = hot_bytes(plan);
-    /* Cold blocks count, too, because their merge is written to the disk before it moves. */
+    const double local = local_bytes(plan);
     const double merge_bytes = fmin(BLOCK_RANGE_S / DAY_S * plan->blocks.bytes_per_day,
                                     COMPACTION_SHARE_MAX * total_bytes(plan, INFINITY));
     /* With a bucket, a node has only the block that it is building, which is of one shard. Only the
@@ -182,8 +181,9 @@ static struct capacity_use use_of(const struct capacity_plan *plan, struct deplo
                       plan->fits.figures[FIGURE_RECEIVER_BYTES].slope * foreign_series,
         .working_bytes = fitted(plan, FIGURE_WORKING_BYTES, series),
         .chunk_file_bytes = fitted(plan, FIGURE_CHUNK_FILE_BYTES, series),
-        .block_bytes = load->has_bucket ? 0 : share * hot,
-        .compaction_bytes = load->has_bucket ? one_block_bytes : merge_bytes * share,
+        .block_bytes = load->has_bucket ? 0 : share * local,
+        .compaction_bytes =
+            load->has_bucket || load->cached_s > 0 ? one_block_bytes : merge_bytes * share,
         .wal_bytes = wal_bytes_of(plan, series),
         .received_bytes_per_s =
             fitted(plan, FIGURE_RECEIVED_BYTES, load->series) / on.nodes + peer_bytes_per_s,
@@ -268,7 +268,7 @@ static double splitting_bytes(const struct capacity_plan *plan)
     double bytes = 0;
 
     if (!plan->load.has_bucket)
-        return hot_bytes(plan);
+        return local_bytes(plan);
     for (int i = 0; i < SIGNAL_COUNT; i++)
         bytes += tide__signal_block_bytes(&plan->signals[i], INFINITY);
     return bytes;
@@ -371,7 +371,7 @@ enum tide_err tide__capacity_plan(const struct measurements *measurements,
         if (machine->disk_bytes == 0)
             plan.machine.disk_bytes = plan.degraded.high.disk_bytes / DISK_FULL_MAX;
         plan.bucket_bytes =
-            total_bytes(&plan, INFINITY) - (load->has_bucket ? 0 : hot_bytes(&plan));
+            load->has_bucket || load->cached_s > 0 ? total_bytes(&plan, INFINITY) : 0;
         plan.between_zones = zone_traffic_of(&plan);
         tide__plan_add_notes(&plan);
         *out = plan;

@@ -33,7 +33,7 @@ struct capacity_load {
     double series; /* Active series. 0: the plan is only for lines or spans. */
     struct signal_load signals[SIGNAL_COUNT];
     double retention_s;
-    double cold_after_s; /* Older blocks move from the disks to a bucket. 0: there is no tiering. */
+    double cached_s; /* With tiering, the disks keep the blocks of so long. 0: there is none. */
     /* 0 for a resolution that is not written. */
     double downsampled_retention_s[RESOLUTION_COUNT];
     uint32_t replicas; /* 1, 3 or 5 */

@@ -131,12 +131,6 @@ struct tide_bulk_options {
     uint64_t cache_bytes_max;     /* For the pages of its blocks that queries read on this node. */
 };
 
-/* When blocks move to the cold store of tide_ingester_options.objects (tide/object/migration.h). */
-struct tide_tiering {
-    int64_t after_ms;    /* A block is due when all its data is this old. 0: none moves. */
-    int64_t interval_ms; /* Above 0: how often due blocks are looked for, and how long they wait. */
-};
-
 struct tide_ingester_options {
     struct tide_signals signals; /* What it stores. The same on all nodes of a cluster. */
     const struct tide_ingester_cluster *cluster; /* NULL: no cluster. */
@@ -151,7 +145,7 @@ struct tide_ingester_options {
     /* Compactors create downsampled blocks. If those are kept for longer than samples, samples stay
      * until they are downsampled. */
     bool downsamples;
-    struct tide_tiering tiering;
+    int64_t cache_interval_ms; /* How often the disk cache gets the blocks that it is to keep. */
     /* How long a block that retention or a deletion has removed can be undeleted. At least 0. */
     int64_t deletion_delay_ms;
     /* How often applied pushes are uploaded to the WAL archive, if a store is outside the data
@@ -185,7 +179,8 @@ struct tide_ingester_options {
     /* Returns what the memory policy has decided. NULL: memory has no limit. Threads: any. */
     struct tide_memory_decision (*memory)(void);
     /* Without a cluster: called with the store ID of the previous object store when its
-     * migration (tide/object/migration.h) is complete. It may block. May be NULL. */
+     * migration (tide/object/migration.h) is complete, and each second with 0 while there is a cold
+     * store. It may block. May be NULL. */
     void (*store_copied)(void *context, uint64_t store_id);
     void *store_context;
 };

@@ -18,12 +18,10 @@
 
 /* Everything is borrowed during the call. */
 struct tide_offline_options {
-    struct tide_objects_options hot, cold; /* A url of NULL: there is no such store. */
-    /* `hot` is the folder of one ingester of a cluster, which has only a part of the blocks. */
+    struct tide_objects_options store;
+    struct tide_objects_options cold; /* See tide_store_is_cold(). A url of NULL: there is none. */
+    /* The store is the folder of one ingester of a cluster, which has only a part of the blocks. */
     bool is_of_ingester;
-    /* The hot store is in the data directory. A takeover then also depends on the manifests of the
-     * cold store, so a check and a repair go through those, too. */
-    bool is_hot_private;
     const char *backup_title; /* As in tide_ingester_options. */
     struct tide_signals signals;
     bool is_quick;      /* Listed blocks are judged by their sizes, and are not read. */
@@ -34,7 +32,7 @@ struct tide_offline_options {
 };
 
 /* All functions have these errors, with diag: TIDE_ERR_NOT_FOUND, the stores have no history;
- * TIDE_ERR_INVALID, they are not of the kind that the function is for, or a cold store is needed;
+ * TIDE_ERR_INVALID, they are not of the kind that the function is for;
  * TIDE_ERR_NEWER; TIDE_ERR_NO_MEMORY; those of the stores. */
 
 /* Reports the writer, the newest data, the size and the retention. Reads only manifests. */

@@ -411,6 +411,7 @@ void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf
     message.declared_hash = map->declared_hash;
     message.previous_store = tide_proto_bytes(tide_buf_view(&map->previous_store));
     message.previous_store_id = map->previous_store_id;
+    message.is_tiering_the_store = tide_cluster_map_has_tiering(map) && !map->has_cold_store;
     message.format = map->format.level;
     message.format_next = map->format.next;
     message.format_waited_ms = (uint64_t)map->format.waited_ms;
@@ -513,6 +514,9 @@ static bool map_read(const Cluster__Map *from, struct tide_cluster_map *map)
     map->declared_hash = from->declared_hash;
     tide_buf_slice(&map->previous_store, tide_proto_slice(from->previous_store));
     map->previous_store_id = from->previous_store_id;
+    map->has_cold_store =
+        !from->is_tiering_the_store &&
+        tide_settings_get(tide_proto_slice(from->settings), TIDE_SLICE("tiering.store")).len > 0;
     map->format = (struct tide_format_state){.level = from->format,
                                              .next = from->format_next,
                                              .waited_ms = (int64_t)from->format_waited_ms};

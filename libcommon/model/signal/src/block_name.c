@@ -151,22 +151,6 @@ bool tide_block_name_is_cold(struct tide_slice name)
     return cold_at(name) > 0;
 }
 
-enum tide_err tide_block_name_cold(const char *name, struct tide_block_name *out,
-                                   struct tide_diag *diag)
-{
-    const char *file = strrchr(name, '/');
-    uint64_t random;
-    const enum tide_err err = tide_random_bytes(&random, sizeof(random), diag);
-
-    if (err != TIDE_OK)
-        return err;
-    if (file == NULL || tide_block_name_is_cold(tide_slice_str(name)) ||
-        snprintf(out->text, sizeof(out->text), "%.*s/" COLD "%016" PRIx64 "-%s", (int)(file - name),
-                 name, random, file + 1) >= (int)sizeof(out->text))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "%s is not the name of a hot block", name);
-    return TIDE_OK;
-}
-
 struct tide_slice tide_block_name_hot(struct tide_slice name, struct tide_block_name *out)
 {
     const size_t at = cold_at(name), end = at > 0 ? at + COLD_BYTES : 0;
@@ -210,6 +194,18 @@ void tide_block_name_set_random(struct tide_block_name *name, uint64_t random)
     TIDE_ASSERT(at > 0);
     snprintf(digits, sizeof(digits), "%016" PRIx64, random);
     memcpy(name->text + at, digits, RANDOM_DIGITS);
+}
+
+bool tide_block_name_times(const char *name, int64_t *min_ms, int64_t *max_ms)
+{
+    struct tide_block_name target, hot;
+    uint32_t shard;
+
+    (void)tide_block_name_target(tide_block_name_hot(tide_slice_str(name), &hot), &target);
+    return tide_block_name_shard(target.text, &shard) &&
+           /* NOLINTNEXTLINE(cert-err34-c): a number that is misread fails the comparisons. */
+           sscanf(strrchr(target.text, '/'), "/%20" SCNd64 "-%20" SCNd64, min_ms, max_ms) == 2 &&
+           *min_ms <= *max_ms;
 }
 
 uint32_t tide_block_name_tenant_hash(const char *name)

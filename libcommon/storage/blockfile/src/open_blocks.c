@@ -216,7 +216,7 @@ void tide_open_blocks_trim(struct tide_open_blocks *blocks)
 
 static bool may_be_in_bucket(const struct tide_open_blocks *blocks, struct tide_slice name)
 {
-    return tide_block_name_is_cold(name) ||
+    return tide_objects_is_cold(blocks->objects, name) ||
            (tide_objects_is_remote(blocks->objects) && !tide_objects_is_peerstore(blocks->objects));
 }
 

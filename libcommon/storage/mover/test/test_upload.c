@@ -37,29 +37,10 @@ static void test_upload__its_names_differ_and_carry_its_id(void **state)
     tide_upload_deinit(&upload);
 }
 
-static void test_upload__a_cold_name_belongs_to_the_move_and_keeps_the_hot_one(void **state)
-{
-    struct tide_block_name hot[2] = {new_name(TIDE_SIGNAL_METRICS)}, cold, room;
-    struct tide_upload upload;
-
-    (void)state;
-    assert_true(tide_block_name_link(tide_slice_str(hot[0].text), 3, &hot[1]));
-    assert_int_equal(tide_upload_init(&upload, NULL), TIDE_OK);
-    for (size_t i = 0; i < 2; i++) {
-        assert_int_equal(tide_block_name_cold(hot[i].text, &cold, NULL), TIDE_OK);
-        assert_int_equal(tide_upload_add(&upload, &cold), TIDE_OK);
-        assert_int_equal(tide_upload_id_of(cold.text), upload.id);
-        (void)tide_block_name_hot(tide_slice_str(cold.text), &room);
-        assert_string_equal(room.text, hot[i].text);
-    }
-    tide_upload_deinit(&upload);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_upload__its_names_differ_and_carry_its_id),
-        cmocka_unit_test(test_upload__a_cold_name_belongs_to_the_move_and_keeps_the_hot_one),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

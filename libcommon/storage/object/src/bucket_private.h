@@ -54,7 +54,10 @@ struct tide__bucket {
     const char *prefix;  /* Precedes each name: "" or a text with a slash at its end. */
     const char *region;  /* Only for S3, like the next. */
     const char *creation_headers[TIDE__REQUEST_HEADERS]; /* Encryption and storage class. */
-    const char *ca_file;                                 /* NULL for the system's authorities. */
+    /* The same without the class, which only old blocks get if keep_ms is above 0. */
+    const char *standard_headers[TIDE__REQUEST_HEADERS];
+    int64_t keep_ms;
+    const char *ca_file; /* NULL for the system's authorities. */
     int64_t deadline_ms, stall_ms;
     size_t part_bytes, handles_max;
 

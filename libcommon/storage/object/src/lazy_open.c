@@ -6,6 +6,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/object/claim.h"
+#include "tide/object/migration.h"
 #include "tide/signal/block_name.h"
 
 #include <pthread.h>
@@ -341,6 +342,19 @@ bool tide_objects_is_read_only(struct tide_objects *objects)
     is_read_only = lazy->options.is_read_only;
     pthread_mutex_unlock(&lazy->lock);
     return is_read_only;
+}
+
+int64_t tide_objects_keep_ms(struct tide_objects *objects)
+{
+    struct lazy *lazy = lazy_of(tide_objects_current(objects));
+    int64_t keep_ms;
+
+    if (lazy->objects.kind != &lazy_kind)
+        return 0;
+    pthread_mutex_lock(&lazy->lock);
+    keep_ms = lazy->options.keep_ms;
+    pthread_mutex_unlock(&lazy->lock);
+    return keep_ms;
 }
 
 bool tide_objects_folder(struct tide_objects *objects, char out[TIDE_OBJECT_PATH_BYTES])

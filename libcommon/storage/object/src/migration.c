@@ -24,21 +24,10 @@ static struct migration *migration_of(struct tide_objects *objects)
     return (struct migration *)objects;
 }
 
-static bool is_cold(const char *name)
-{
-    return tide_block_name_is_cold(tide_slice_str(name));
-}
-
-/* Returns the store in which an object of this name is created and deleted. */
-static struct tide_objects *store_of(struct tide_objects *objects, const char *name)
-{
-    return is_cold(name) ? migration_of(objects)->cold : migration_of(objects)->current;
-}
-
 static enum tide_err migration_put(struct tide_objects *objects, const char *name, const char *path,
                                    struct tide_diag *diag)
 {
-    struct tide_objects *store = store_of(objects, name);
+    struct tide_objects *store = migration_of(objects)->current;
 
     return store->kind->put(store, name, path, diag);
 }
@@ -51,7 +40,7 @@ static enum tide_err migration_copy(struct tide_objects *objects, const char *fr
     const struct migration *migration = migration_of(objects);
     struct tide_objects *current = migration->current, *previous = migration->previous;
 
-    if (is_cold(from))
+    if (tide_objects_is_cold(objects, tide_slice_str(from)))
         return migration->cold->kind->copy(migration->cold, from, to, diag);
     while (true) {
         const uint64_t sets = atomic_load(&migration->sets);
@@ -84,23 +73,8 @@ static void cache_wrap(const struct migration *migration, const char *name, stru
 
     if (!tide_block_name_shard(name, &shard))
         return;
-    if (!is_cold(name))
-        tide__peer_caches_wrap(&migration->cluster, name, blob);
+    tide__peer_caches_wrap(&migration->cluster, name, blob);
     tide_disk_cache_wrap(migration->cache, blob);
-}
-
-static enum tide_err get_cold(const struct migration *migration, const char *name, uint64_t size,
-                              struct tide_blob *out, struct tide_diag *diag)
-{
-    enum tide_err err;
-
-    if (!tide_objects_is_configured(migration->cold))
-        return tide_diag_err(diag, TIDE_ERR_IO,
-                             "the block is in the cold store, but tiering.store is not set");
-    err = tide_objects_backend_get(migration->cold, name, size, out, diag);
-    if (err == TIDE_OK && size > 0)
-        cache_wrap(migration, name, out);
-    return err;
 }
 
 static enum tide_err get_once(const struct migration *migration, const char *name,
@@ -128,8 +102,8 @@ static enum tide_err migration_get(struct tide_objects *objects, const char *nam
 {
     const struct migration *migration = migration_of(objects);
 
-    if (is_cold(name))
-        return get_cold(migration, name, 0, out, diag);
+    if (tide_objects_is_cold(objects, tide_slice_str(name)))
+        return tide_objects_get(migration->cold, name, out, diag);
     while (true) {
         const uint64_t sets = atomic_load(&migration->sets);
         struct tide_diag why = {{0}};
@@ -155,8 +129,8 @@ static enum tide_err migration_get_sized(struct tide_objects *objects, const cha
     const struct migration *migration = migration_of(objects);
     const uint64_t sets = atomic_load(&migration->sets);
 
-    if (is_cold(name))
-        return get_cold(migration, name, size, out, diag);
+    if (tide_objects_is_cold(objects, tide_slice_str(name)))
+        return tide_objects_get_sized(migration->cold, name, size, out, diag);
     if (sets % 2 == 0 && !tide_objects_is_configured(migration->previous)) {
         const enum tide_err err =
             tide_objects_backend_get(migration->current, name, size, out, diag);
@@ -174,7 +148,7 @@ static enum tide_err migration_get_sized(struct tide_objects *objects, const cha
 static enum tide_err migration_remove(struct tide_objects *objects, const char *name,
                                       struct tide_diag *diag)
 {
-    struct tide_objects *store = store_of(objects, name);
+    struct tide_objects *store = migration_of(objects)->current;
 
     return store->kind->remove(store, name, diag);
 }
@@ -287,14 +261,10 @@ enum tide_err tide_objects_migration_set_cold(struct tide_objects *objects,
 static enum tide_err list_cached(void *context, tide_objects_sink sink, void *sink_context)
 {
     const struct migration *migration = context;
-    enum tide_err err = TIDE_OK;
 
-    if (tide_objects_is_configured(migration->cold))
-        err = tide_objects_list(migration->cold, "", sink, sink_context, NULL);
-    if (err == TIDE_OK && is_current_cached(migration) &&
-        tide_objects_is_remote(migration->current))
-        err = tide_objects_list(migration->current, "", sink, sink_context, NULL);
-    return err;
+    if (!is_current_cached(migration) || !tide_objects_is_remote(migration->current))
+        return TIDE_OK;
+    return tide_objects_list(migration->current, "", sink, sink_context, NULL);
 }
 
 void tide_objects_migration_set_cache(struct tide_objects *objects, struct tide_disk_cache *cache)
@@ -311,7 +281,9 @@ uint64_t tide_objects_keep_bytes_max(struct tide_objects *objects)
     if (objects->kind != &migration_kind || !is_current_cached(migration) ||
         !tide_objects_is_remote(migration->current))
         return 0;
-    return tide_disk_cache_bytes_max(migration->cache) / 2; /* Queries need the rest. */
+    /* Queries need the rest. */
+    return tide_disk_cache_bytes_max(migration->cache) / 4 *
+           (tide_objects_keep_ms(objects) > 0 ? 3 : 2);
 }
 
 /* Opens a block that the cache may keep, which takes no request. Errors: TIDE_ERR_NOT_FOUND, it may
@@ -319,7 +291,7 @@ uint64_t tide_objects_keep_bytes_max(struct tide_objects *objects)
 static enum tide_err get_keepable(struct tide_objects *objects, const char *name, uint64_t size,
                                   struct tide_blob *out)
 {
-    if (size == 0 || size > tide_objects_keep_bytes_max(objects) || is_cold(name))
+    if (size == 0 || size > tide_objects_keep_bytes_max(objects))
         return TIDE_ERR_NOT_FOUND;
     return tide_objects_backend_get(migration_of(objects)->current, name, size, out, NULL);
 }
@@ -387,6 +359,11 @@ struct tide_objects *tide_objects_cold(struct tide_objects *objects)
                    tide_objects_is_configured(migration_of(objects)->cold)
                ? migration_of(objects)->cold
                : NULL;
+}
+
+bool tide_objects_is_cold(struct tide_objects *objects, struct tide_slice name)
+{
+    return tide_block_name_is_cold(name) && tide_objects_cold(objects) != NULL;
 }
 
 uint64_t tide_objects_generation(struct tide_objects *objects)

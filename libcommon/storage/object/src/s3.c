@@ -134,7 +134,10 @@ static enum tide_err set_creation_headers(struct tide__bucket *s3,
         s3->creation_headers[i] = tide_arena_printf(s3->strings, "%s: %s", names[i], values[i]);
         if (s3->creation_headers[i] == NULL)
             return TIDE_ERR_NO_MEMORY;
+        if (values[i] != class)
+            s3->standard_headers[i] = s3->creation_headers[i];
     }
+    s3->keep_ms = options->keep_ms;
     return TIDE_OK;
 }
 

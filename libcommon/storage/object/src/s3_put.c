@@ -2,8 +2,10 @@
  * Compares what the server received with what was sent. Also copies objects. */
 #include "bucket_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/hex.h"
 #include "tide/base/mem.h"
+#include "tide/signal/block_name.h"
 
 #include <openssl/evp.h>
 #include <stdio.h>
@@ -21,6 +23,20 @@
 #define COPIED_BYTES_PER_MS_MIN 16384u
 /* The slowest server that still joins the parts of an upload before the deadline. */
 #define JOINED_BYTES_PER_MS_MIN 1024u
+
+/* A cheaper class bills each object for a month or more, so only blocks that stay get it. Those of
+ * metrics are compacted beyond a day, and the others to one day. */
+static const char *const *headers_of(const struct tide__bucket *s3, const char *name)
+{
+    const int64_t day_ms = INT64_C(86400000);
+    const int64_t full_ms =
+        tide_block_name_signal(name) == TIDE_SIGNAL_METRICS ? day_ms : day_ms / 2;
+    int64_t min_ms, max_ms;
+    const bool stays = tide_block_name_times(name, &min_ms, &max_ms) &&
+                       (max_ms < tide_clock_wall_ms() - s3->keep_ms || min_ms < max_ms - full_ms);
+
+    return s3->keep_ms == 0 || stays ? s3->creation_headers : s3->standard_headers;
+}
 
 struct upload {
     struct tide__bucket *s3;
@@ -107,7 +123,7 @@ static enum tide_err put_whole(struct upload *upload, struct tide_diag *diag)
 {
     const struct tide__bucket_request request = {.method = "PUT",
                                                  .name = upload->name,
-                                                 .headers = upload->s3->creation_headers,
+                                                 .headers = headers_of(upload->s3, upload->name),
                                                  .body = tide_buf_view(&upload->part)};
     struct tide__bucket_response response;
     enum tide_err err = tide__bucket_send(upload->s3, &request, &response, diag);
@@ -125,7 +141,7 @@ static enum tide_err begin(struct upload *upload, struct tide_diag *diag)
     const struct tide__bucket_request request = {.method = "POST",
                                                  .name = upload->name,
                                                  .query = "uploads=",
-                                                 .headers = upload->s3->creation_headers,
+                                                 .headers = headers_of(upload->s3, upload->name),
                                                  .into = &body,
                                                  .into_bytes_max = TIDE__RESPONSE_BYTES_MAX};
     struct tide__bucket_response response;
@@ -314,7 +330,7 @@ static enum tide_err copy_on_server(struct tide__bucket *s3, const char *from, c
         .method = "PUT",
         .name = to,
         .copy_source = from,
-        .headers = s3->creation_headers,
+        .headers = headers_of(s3, to),
         .into = &body,
         .into_bytes_max = TIDE__RESPONSE_BYTES_MAX,
         .deadline_ms = s3->deadline_ms + (int64_t)(size / COPIED_BYTES_PER_MS_MIN)};

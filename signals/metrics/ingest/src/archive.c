@@ -215,7 +215,6 @@ static enum tide_err write_definition(struct tide_record_export *request, uint32
         err = tide_head_labels(tenant->head, number, request->arena, &labels);
     if (err != TIDE_OK && err != TIDE_ERR_NOT_FOUND)
         return err;
-    request->lacks_labels |= err == TIDE_ERR_NOT_FOUND;
     tide_buf_uvarint(request->definitions, number);
     tide_labels_pack(labels, request->definitions);
     err = tide_sparse_add(&request->dictionary->items, number / REFS_PER_ITEM, sizeof(*bits),

@@ -328,8 +328,7 @@ static int64_t end_of_gaps(struct store *store)
         struct shard_state *state = store->ingester->shards[id]->state;
 
         tide__backlog_drop(state, TIDE_SIGNAL_METRICS);
-        until_ms = tide_max_i64(until_ms,
-                                tide__exposure(state, TIER_HOT).gaps[TIDE_SIGNAL_METRICS].until_ms);
+        until_ms = tide_max_i64(until_ms, tide__exposure(state).gaps[TIDE_SIGNAL_METRICS].until_ms);
     }
     return until_ms;
 }

@@ -61,13 +61,11 @@ static void append_uptimes(const struct shard_state *state, struct tide_buf *out
 
 static void append_manifests(const struct shard_state *state, struct tide_buf *out)
 {
-    tide_buf_byte(out, atomic_load(&state->refuses_writes));
-    for (enum tier tier = 0; tier < TIERS; tier++) {
-        struct last_manifest_message manifest;
+    struct last_manifest_message manifest;
 
-        tide__last_manifest_to_message(tier, &state->manifests[tier], &manifest);
-        tide_proto_write(&manifest.message, out);
-    }
+    tide_buf_byte(out, atomic_load(&state->refuses_writes));
+    tide__last_manifest_to_message(&state->manifest, &manifest);
+    tide_proto_write(&manifest.message, out);
 }
 
 /* The digest of the program leaves out the other parts, which may differ in data of level 7. */

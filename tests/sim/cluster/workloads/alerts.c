@@ -151,7 +151,6 @@ static void start(const struct workload_plan *plan)
 {
     skips_hours = plan->skips_hours;
     alertmanager_start(receive);
-    stores_add_tenant(TENANT);
     advance();
     upload_group(plan->skips_hours ? "10m" : "3s");
     sim_spawn(advance_until_finish, NULL);

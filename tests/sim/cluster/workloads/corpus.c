@@ -360,7 +360,6 @@ static void start(const struct workload_plan *plan)
     (void)plan;
     start_ms = (sim_wall() - CORPUS_US - sim_between(SIM_HOUR, 12 * SIM_HOUR)) / SIM_HOUR *
                SIM_HOUR / SIM_MS;
-    stores_add_tenant(TENANT);
     write_data();
     written_us = sim_now();
     draw_queries();

@@ -270,7 +270,6 @@ static void start(const struct workload_plan *plan)
 {
     (void)plan;
 
-    stores_add_tenant(TENANT);
     sim_spawn(send_rounds, NULL);
 }
 

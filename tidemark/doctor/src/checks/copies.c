@@ -228,19 +228,10 @@ struct finding tide__check_object_store(const struct facts *facts)
         return FAILED(
             "Blocks are still being copied to %.200s. Keep the old store until that ends.",
             settings->blocks.url);
-    if (is_directory(&settings->tiering)) {
-        const struct finding cold = judge_directory(facts, "tiering.store", &settings->tiering);
-
-        if (cold.outcome != OUTCOME_PASSED)
-            return cold;
-    }
     if (is_bucket(&settings->blocks))
         return PASSED("The blocks are in %.200s.", settings->blocks.url);
     if (is_directory(&settings->blocks))
         return judge_directory(facts, "blocks.store", &settings->blocks);
-    if (is_set(&settings->tiering))
-        return FAILED("Blocks are only on the ingesters' disks until they move to %.200s.",
-                      settings->tiering.url);
     return FAILED("The blocks are only on the ingesters' disks.");
 }
 
@@ -277,23 +268,20 @@ struct finding tide__check_backup_location(const struct facts *facts)
 {
     const struct settings *settings = &facts->settings;
     const struct place *backup = &settings->backup;
-    const struct place *const stores[] = {&settings->blocks, &settings->tiering};
+    const struct place *store = &settings->blocks;
 
     if (!settings->is_querier)
         return UNCHECKED("Only a querier knows where the backups go.");
     if (!is_set(backup))
         return UNCHECKED("backup.store is not set, and the server does not know where "
                          "`tidemark backup` writes.");
-    for (size_t i = 0; i < sizeof(stores) / sizeof(stores[0]); i++)
-        if (in_one_bucket(backup, stores[i]) || on_one_file_system(backup, stores[i]))
-            return FAILED("The backups in %.200s share their %s with the blocks in %.200s.",
-                          backup->url, is_bucket(backup) ? "bucket" : "file system",
-                          stores[i]->url);
-    for (size_t i = 0; i < sizeof(stores) / sizeof(stores[0]); i++)
-        if (have_one_bucket_name(backup, stores[i]))
-            return UNCHECKED("The buckets of the backups and the blocks have the same name, and "
-                             "%.150s may be the same server as %.150s.",
-                             backup->endpoint, stores[i]->endpoint);
+    if (in_one_bucket(backup, store) || on_one_file_system(backup, store))
+        return FAILED("The backups in %.200s share their %s with the blocks in %.200s.",
+                      backup->url, is_bucket(backup) ? "bucket" : "file system", store->url);
+    if (have_one_bucket_name(backup, store))
+        return UNCHECKED("The buckets of the backups and the blocks have the same name, and "
+                         "%.150s may be the same server as %.150s.",
+                         backup->endpoint, store->endpoint);
     if (is_bucket(backup))
         return PASSED("The backups in %.200s have a bucket of their own.", backup->url);
     return judge_directory(facts, "backup.store", backup);
@@ -303,8 +291,7 @@ struct finding tide__check_bucket_protection(const struct facts *facts)
 {
     const struct settings *settings = &facts->settings;
 
-    if (settings->is_querier && !is_bucket(&settings->blocks) && !is_bucket(&settings->tiering) &&
-        !is_bucket(&settings->backup))
+    if (settings->is_querier && !is_bucket(&settings->blocks) && !is_bucket(&settings->backup))
         return NOT_APPLICABLE("No bucket is configured.");
     return UNCHECKED("Tidemark cannot see the versioning, lifecycle rules and users of a bucket.");
 }

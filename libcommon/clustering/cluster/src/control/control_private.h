@@ -68,6 +68,7 @@ struct tide__settings_change {
     const struct tide_cluster_command *command; /* A TIDE_CLUSTER_SET, or NULL. */
     tide__settings_validator validate;          /* May be NULL. */
     void *context;
+    bool ends_cold_store; /* tiering.store becomes the store. */
 };
 /* Makes the next map. Sets *out to NULL if nothing changes. Errors with diag: TIDE_ERR_INVALID,
  * TIDE_ERR_NO_MEMORY, those of the validator. */

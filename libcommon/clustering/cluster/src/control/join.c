@@ -388,6 +388,7 @@ static enum tide_err attach(struct tide_cluster_map *map,
                             const struct tide_store_description *store, struct tide_diag *diag)
 {
     map->store_id = store->store_id;
+    map->has_cold_store = store->has_cold_store;
     map->split_count = store->shard_count - store->initial_count;
     for (uint32_t i = 0; i < map->shard_count; i++) {
         map->shards[i].attach_routing = map->shard_count;

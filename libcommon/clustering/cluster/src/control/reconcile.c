@@ -378,9 +378,7 @@ static int64_t step(struct tide_control *control)
         if (map->previous_store_id != 0 && next->previous_store_id == 0)
             tide_log(TIDE_LOG_INFO, "cluster",
                      "object store migration complete; the previous store is no longer used",
-                     "former=%.*s",
-                     TIDE_SLICE_ARGS(tide_settings_get(tide_buf_view(&map->previous_store),
-                                                       TIDE_SLICE("blocks.store"))));
+                     "former=%.*s", TIDE_SLICE_ARGS(tide_cluster_map_previous_store(map)));
     }
     /* The next leader tries again. */
     if (err != TIDE_OK && err != TIDE_ERR_EXISTS && err != TIDE_ERR_NOT_LEADER)

@@ -101,11 +101,18 @@ enum tide_err tide__settings_decide(struct tide_control *control,
     struct tide_buf pending = {0};
     struct tide_diag reason = {""};
     enum tide_err err = find_pending(control, map, known, &pending);
-    const struct tide__settings_change change = {.declaration = tide_buf_view(&pending),
-                                                 .validate = control->validate_settings,
-                                                 .context = control->context};
-    const uint64_t hash = err == TIDE_OK ? tide_declaration_hash(change.declaration) : 0;
+    const bool ends_cold_store = err == TIDE_END && map->has_cold_store &&
+                                 map->previous_store_id == 0 &&
+                                 map->format.level >= TIDE_FORMAT_0_5;
+    const struct tide__settings_change change = {
+        .declaration = ends_cold_store ? TIDE_SLICE("") : tide_buf_view(&pending),
+        .ends_cold_store = ends_cold_store,
+        .validate = control->validate_settings,
+        .context = control->context};
+    const uint64_t hash = tide_declaration_hash(change.declaration);
 
+    if (ends_cold_store)
+        err = TIDE_OK;
     if (err == TIDE_END) {
         set_refusal(control, 0, &reason);
     } else if (err == TIDE_OK && (hash != control->refused_hash ||

@@ -114,9 +114,25 @@ static enum tide_err apply_declaration(const struct tide_cluster_map *map,
 static bool has_same_settings(const struct tide_cluster_map *a, const struct tide_cluster_map *b)
 {
     return a->replication == b->replication && a->store_id == b->store_id &&
-           a->previous_store_id == b->previous_store_id && a->declared_hash == b->declared_hash &&
+           a->has_cold_store == b->has_cold_store && a->previous_store_id == b->previous_store_id &&
+           a->declared_hash == b->declared_hash &&
            tide_slice_eq(tide_buf_view(&a->settings), tide_buf_view(&b->settings)) &&
            tide_slice_eq(tide_buf_view(&a->declared_patch), tide_buf_view(&b->declared_patch));
+}
+
+/* tiering.store becomes the store in a change of its own, which may have to wait. But if it
+ * replaces blocks.store in the files, there is no store for that time. */
+static bool has_cold_store(const struct tide_cluster_map *map, const struct tide_cluster_map *next)
+{
+    const struct tide_slice key = TIDE_SLICE("blocks.store");
+
+    if (!tide_cluster_map_has_tiering(next))
+        return false;
+    if (tide_cluster_map_has_tiering(map))
+        return map->has_cold_store;
+    return map->format.level < TIDE_FORMAT_0_5 ||
+           tide_slice_eq(tide_settings_get(tide_buf_view(&map->settings), key),
+                         tide_settings_get(tide_buf_view(&next->settings), key));
 }
 
 /* Changes next, a copy of map. declared is the declaration of next; empty: it is not known. */
@@ -130,6 +146,7 @@ static enum tide_err update(const struct tide_cluster_map *map,
         err = apply_declaration(map, change->declaration, next);
     if (err == TIDE_OK && change->command != NULL)
         err = apply_command(change->command, declared, next, diag);
+    next->has_cold_store = !change->ends_cold_store && has_cold_store(map, next);
     if (err == TIDE_OK && change->validate != NULL)
         err = change->validate(change->context, map, change->command, next, diag);
     if (err == TIDE_OK && !tide_settings_valid(tide_buf_view(&next->settings)))

@@ -140,8 +140,10 @@ struct tide_config { /* NOLINT(clang-analyzer-optin.performance.Padding): there 
 
     int64_t blocks_deletion_delay_ms;
     int64_t blocks_archive_interval_ms;
-    struct tide_objects_options cold_store; /* Its url is NULL without tiering. */
-    struct tide_tiering tiering;
+    struct tide_objects_options tiering_store; /* Its url is NULL without tiering. */
+    int64_t tiering_interval_ms;
+    /* Not a key: blocks.store is still the store, and tiering.store a cold one beside it. */
+    bool has_cold_store;
     const char *blocks_backup; /* May be NULL. */
 
     struct tide_objects_options backup_store; /* Its url is NULL without a schedule. */

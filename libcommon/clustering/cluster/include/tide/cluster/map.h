@@ -112,6 +112,8 @@ struct tide_cluster_map {
      * from, and its store ID, which also identifies the change. Else empty and 0. */
     struct tide_buf previous_store;
     uint64_t previous_store_id;
+    /* tiering.store is set, but the migration that makes it the store has not begun. */
+    bool has_cold_store;
     uint32_t node_count;
     struct tide_cluster_node *nodes; /* In rising order of their ids. */
     uint32_t shard_count;            /* It only rises. */
@@ -172,5 +174,10 @@ const struct tide_cluster_node *tide_cluster_map_node(const struct tide_cluster_
  * that is. */
 const struct tide_cluster_replica *
 tide_cluster_shard_replica_on(const struct tide_cluster_shard *shard, uint32_t node);
+
+/* Return the address of the store, and of the previous one. It is empty if there is none. */
+struct tide_slice tide_cluster_map_store(const struct tide_cluster_map *map);
+struct tide_slice tide_cluster_map_previous_store(const struct tide_cluster_map *map);
+bool tide_cluster_map_has_tiering(const struct tide_cluster_map *map);
 
 #endif

@@ -9,7 +9,8 @@
 /* What the manifests in a store say of the installation that has written them. */
 struct tide_store_description {
     uint64_t identity_seed;
-    uint64_t store_id; /* That of the hot store (tide/object/claim.h); 0: it has none. */
+    uint64_t store_id;   /* See tide/object/claim.h. 0: it has none. */
+    bool has_cold_store; /* It is blocks.store, although tiering.store is set. */
     uint32_t initial_count, shard_count;
     struct tide_split *splits;        /* Owned. One for each shard after the initial ones. */
     struct tide_buf cluster_settings; /* See tide/cluster/settings.h. Empty: it was no cluster. */

@@ -30,7 +30,6 @@ struct tide_record_export {
     /* The result. */
     struct tide_buf *definitions; /* Gets those that the record needs and the dictionary lacks. */
     int64_t min_ms, max_ms;       /* The times of its items; min_ms > max_ms without items. */
-    bool lacks_labels; /* One of its series has left the head, so a replay will skip it. */
 };
 
 /* A record on its way from the archive into a shard. */

@@ -55,15 +55,10 @@ bool tide_block_name_link(struct tide_slice name, uint32_t shard, struct tide_bl
 /* Gets the target of a link, or else the name itself. Returns whether it is a link. */
 bool tide_block_name_target(struct tide_slice name, struct tide_block_name *out);
 
-/* A block that moves to the cold store (docs/how-to/tiering.md) is renamed from TENANT/SHARD/FILE
- * to TENANT/SHARD/cold-RANDOM-FILE. The result is never a link, but a split may make links to it.
- */
+/* Versions up to 0.4.0 have renamed a block that moved to their cold store, from TENANT/SHARD/FILE
+ * to TENANT/SHARD/cold-RANDOM-FILE. It keeps that name in any store. */
 
-/* Creates such a name, which differs for each call. Errors: TIDE_ERR_INVALID, `name` is not that of
- * a hot block; TIDE_ERR_IO. */
-TIDE_CHECK_RESULT enum tide_err tide_block_name_cold(const char *name, struct tide_block_name *out,
-                                                     struct tide_diag *diag);
-/* Returns whether the name is that of a block in the cold store, or of a link to one. */
+/* Returns whether it is such a name, or that of a link to one. */
 bool tide_block_name_is_cold(struct tide_slice name);
 /* Returns the name without "cold-RANDOM-", which a move does not change. It points into *out. */
 struct tide_slice tide_block_name_hot(struct tide_slice name, struct tide_block_name *out);
@@ -71,9 +66,11 @@ struct tide_slice tide_block_name_hot(struct tide_slice name, struct tide_block_
 /* Returns the RANDOM part of a name; of a cold name, the first one. Returns 0 for a link, and for a
  * name without such a part. */
 uint64_t tide_block_name_random(const char *name);
-/* Replaces that part in a name from tide_block_name_new() or tide_block_name_cold(). */
+/* Replaces that part in a name from tide_block_name_new(). */
 void tide_block_name_set_random(struct tide_block_name *name, uint64_t random);
 
+/* Gets the time range in the name of a block or link. Returns false if it has none. */
+bool tide_block_name_times(const char *name, int64_t *min_ms, int64_t *max_ms);
 /* Returns tide_tenant_hash() of the tenant in the name of a block. */
 uint32_t tide_block_name_tenant_hash(const char *name);
 

@@ -1,5 +1,5 @@
 /* An upload is the set of new objects that one job writes and then publishes: a flush, a
- * compaction, a move to the cold store, or a restore. The names of its objects carry its random id.
+ * compaction, or a restore. The names of its objects carry its random id.
  * The job announces this id in the Raft log of the shard before it writes anything, and names it
  * again in its publication. If no publication comes, the leader of the shard recognises the objects
  * by their names, and deletes them (docs/design/history.md).
@@ -22,7 +22,7 @@ TIDE_CHECK_RESULT enum tide_err tide_upload_init(struct tide_upload *upload,
                                                  struct tide_diag *diag);
 void tide_upload_deinit(struct tide_upload *upload);
 
-/* Makes a name from tide_block_name_new() or tide_block_name_cold() one of the upload. Errors:
+/* Makes a name from tide_block_name_new() one of the upload. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_upload_add(struct tide_upload *upload,
                                                 struct tide_block_name *name);

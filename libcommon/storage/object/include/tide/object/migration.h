@@ -2,8 +2,8 @@
  * that it lacks are read from the previous one, until they have been copied and the previous store
  * is no longer set.
  *
- * Blocks with cold names (tide/signal/block_name.h) are in a third store, the cold one. No call for
- * another name uses it, and neither does a listing. */
+ * An installation from before 0.5.0 may have a third store until it has migrated to it: the cold
+ * store, with the blocks that have cold names (tide/signal/block_name.h). */
 #ifndef TIDE_OBJECT_MIGRATION_H
 #define TIDE_OBJECT_MIGRATION_H
 
@@ -35,6 +35,9 @@ tide_objects_migration_set_cold(struct tide_objects *objects,
  * store takes ownership of the cache. Call it before the store is used. */
 void tide_objects_migration_set_cache(struct tide_objects *objects, struct tide_disk_cache *cache);
 
+/* Returns tide_objects_options.keep_ms of a lazy store, or of the current one of a migrating store.
+ */
+int64_t tide_objects_keep_ms(struct tide_objects *objects);
 /* Returns how many bytes of recent blocks the cache may keep: 0 unless new blocks go to a bucket.
  */
 uint64_t tide_objects_keep_bytes_max(struct tide_objects *objects);
@@ -66,6 +69,8 @@ struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_
 /* Returns the cold store of a migrating store; NULL if it has no address, and for any other store.
  * It lives as long as objects. */
 struct tide_objects *tide_objects_cold(struct tide_objects *objects);
+/* Returns whether that store has a block. */
+bool tide_objects_is_cold(struct tide_objects *objects, struct tide_slice name);
 /* Returns a number that changes whenever the stores are set; 0 for any other store. A blob stays
  * bound to the store in which it was found, so whoever keeps one must open it again after a change.
  */

@@ -47,6 +47,9 @@ struct tide_objects_options {
     bool skip_check;
     /* Only for tide_objects_lazy_set(): put, copy and remove return TIDE_ERR_FORBIDDEN. */
     bool is_read_only;
+    /* Above 0 for tiering.store: the disk cache keeps the blocks of so long, and only those that
+     * are older or fully compacted get storage_class. */
+    int64_t keep_ms;
     /* Limit for one request including its retries, plus a second for each 128 KiB sent. A large
      * object takes several requests. Default: 60,000. */
     int64_t deadline_ms;
