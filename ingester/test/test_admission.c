@@ -139,6 +139,24 @@ static void test_admission__rules_and_own_metrics_get_new_series_longest(void **
     assert_int_equal(write_at(store, "_tidemark", 1, now_ms), TIDE_OK);
 }
 
+/* Repeats a request while it has to wait for the census, as a sender does. */
+static void send_patiently(struct store *store, const char *name, int n, struct outcome *out)
+{
+    for (int tries = 0;; tries++) {
+        struct request request;
+
+        request_init(&request, store, "t");
+        request_sample(&request, name, n, now_ms, 0);
+        request_send(&request, now_ms, out);
+        request_deinit(&request);
+        assert_int_equal(out->err, TIDE_OK);
+        if (out->reject_count == 0 || out->rejects[0].why != TIDE_ERR_MEMORY_SHORT)
+            return;
+        assert_true(tries < 100);
+        tide_clock_sleep_ms(100);
+    }
+}
+
 /* Writes new series of a metric until one is refused, and returns how many were stored. */
 static int flood(struct store *store, const char *name)
 {
@@ -146,13 +164,7 @@ static int flood(struct store *store, const char *name)
     int n = 0;
 
     for (; out.reject_count == 0; n++) {
-        struct request request;
-
-        request_init(&request, store, "t");
-        request_sample(&request, name, n, now_ms, 0);
-        request_send(&request, now_ms, &out);
-        request_deinit(&request);
-        assert_int_equal(out.err, TIDE_OK);
+        send_patiently(store, name, n, &out);
         assert_true(n < 10000);
     }
     return n - 1;
@@ -168,24 +180,21 @@ static void test_admission__without_a_job_the_metric_is_the_origin(void **state)
 static void test_admission__an_owner_is_the_origin_of_all_its_metrics(void **state)
 {
     struct store *store = *state;
-    struct request request;
     struct outcome out = {.reject_count = 0};
 
     store->options.limits.attribution =
         (struct tide_cost_attribution){.label = TIDE_SLICE("n"), .owners_max = 10};
     store_reload(store);
     atomic_store(&percent, 93);
-    request_init(&request, store, "t");
     for (int metric = 0; out.reject_count == 0; metric++) {
         char name[16];
 
         snprintf(name, sizeof(name), "m%d", metric);
-        request_sample(&request, name, 1, now_ms, 0);
-        request_send(&request, now_ms, &out);
+        send_patiently(store, name, 1, &out);
         assert_true(metric < 10000);
     }
-    request_deinit(&request);
-    assert_int_equal(write_at(store, "t", 2, now_ms), TIDE_OK);
+    send_patiently(store, "x", 2, &out);
+    assert_int_equal(out.reject_count, 0);
 }
 
 static void test_admission__under_critical_pressure_a_busy_tenant_waits(void **state)
