@@ -122,6 +122,8 @@ struct tide__group_state {
     /* Covers the outages whose grace period is over, as far as repeats reach back. */
     struct tide__time_range past_outages;
     struct tide__repeat_plan repeat;
+    /* The results before then may have a gap whose start is not known yet. 0: they have none. */
+    int64_t takeover_ms;
     int64_t wait_ms;        /* The last evaluation was due this long after its time. */
     int64_t batch_retry_ms; /* A batch has failed. There is no other before this time of data. */
     struct tide__backfill backfill; /* It fills in a new objective, or deferred results. */
@@ -259,6 +261,11 @@ TIDE_CHECK_RESULT enum tide_err
 tide__results_read(const struct tide__group *group, const struct tide__rule *rule,
                    const struct tide__eval_context *env, struct tide__time_range times,
                    tide_series_visitor take, void *context, struct tide_diag *diag);
+
+/* Plans a backfill from the last stored results to state->takeover_ms, and sets that to 0. */
+TIDE_CHECK_RESULT enum tide_err tide__takeover_gap_find(struct tide__group_state *state,
+                                                        const struct tide__eval_context *env,
+                                                        struct tide_diag *diag);
 
 /* Returns the labels of the series ALERTS or ALERTS_FOR_STATE of an alert, in `arena`. Returns
  * false if there is no memory. */

@@ -159,6 +159,7 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, bool
     write_plan(state, &plan);
     message.repeat = &plan;
     message.wait_ms = state->wait_ms;
+    message.takeover_ms = state->takeover_ms;
     message.backfill_from_ms = state->backfill.times.from_ms;
     message.backfill_to_ms = state->backfill.times.to_ms;
     message.outage_start_ms = state->outage_count > 0 ? state->outages[0].from_ms : 0;
@@ -214,6 +215,7 @@ void tide__rule_group_resume(struct tide__group_state *state, const Ruler__Group
     state->evaluator = message->evaluator;
     state->is_retired = message->is_retired;
     state->wait_ms = message->wait_ms;
+    state->takeover_ms = message->takeover_ms;
     state->backfill.times =
         (struct tide__time_range){message->backfill_from_ms, message->backfill_to_ms};
     state->outages[0] = (struct tide__time_range){message->outage_start_ms, message->outage_end_ms};

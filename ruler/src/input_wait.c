@@ -327,7 +327,8 @@ static void take_progress(void *context, const struct tide_kv_entry *kv_entry)
             .last_ns = stored->eval_time_ns,
             .next_ns = stored->eval_time_ns + stored->interval_ms * NS_MS,
             .owed_ms = stored->repeat == NULL ? TIDE__NOTHING_OWED : stored->repeat->results_ms,
-            .is_backfilled = stored->backfill_from_ms >= stored->backfill_to_ms};
+            .is_backfilled =
+                stored->backfill_from_ms >= stored->backfill_to_ms && stored->takeover_ms == 0};
     tide_arena_free(arena);
 }
 

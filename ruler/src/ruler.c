@@ -139,6 +139,8 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
          * while. */
         run->state.series_restored = run->state.eval_time_ns == 0;
         run->state.eval_time_ns = tide__rule_group_eval_time(group, tide_clock_wall_ms() * NS_MS);
+        if (ruler->options.takes_over && run->state.series_restored)
+            run->state.takeover_ms = tide__data_ms(group, run->state.eval_time_ns) + 1;
         run->state.is_retired = false;
         run->state.evaluator = ruler->id;
     }
@@ -571,6 +573,15 @@ static enum tide_err backfill(struct tide_ruler *ruler, struct tide__run *run)
     return err;
 }
 
+static enum tide_err find_takeover_gap(struct tide_ruler *ruler, struct tide__run *run)
+{
+    const struct tide__eval_context env = tide__run_eval_context(ruler, run);
+    struct tide_diag diag = {{0}};
+    const enum tide_err err = tide__takeover_gap_find(&run->state, &env, &diag);
+
+    return err == TIDE_OK ? tide__run_save(ruler, run, &diag) : err;
+}
+
 /* Returns whether a backfill need not wait for that of another group. Groups with deferred results
  * may read each other, so their wait is limited. */
 static bool has_backfill_input(struct tide_ruler *ruler, const struct tide__group_state *state,
@@ -591,7 +602,9 @@ static void use_pause(struct tide_ruler *ruler, struct tide__run *run, int64_t n
     if (run->state.has_deferred || run->state.evaluated_ns / NS_MS < run->state.loaded_ms)
         return;
     run->next_ns = run->due_ns;
-    if (!tide__backfill_is_pending(&run->state.backfill))
+    if (run->state.takeover_ms != 0)
+        wait_ns = !was_known || find_takeover_gap(ruler, run) == TIDE_OK ? 0 : BACKFILL_RETRY_NS;
+    else if (!tide__backfill_is_pending(&run->state.backfill))
         wait_ns = tide__repeat_turn(ruler, run, !was_known) * NS_MS;
     else if (!was_known ||
              (has_backfill_input(ruler, &run->state, now_ns) && backfill(ruler, run) == TIDE_OK))

@@ -2,6 +2,7 @@
 docs/design/wal-archive.md has the invariants. cluster/test_wal_archive.py has clusters."""
 import contextlib
 import datetime
+import itertools
 import json
 import os
 import pathlib
@@ -323,6 +324,35 @@ class Loss(Case):
         for age_ms, value in (2000, 2), (1000, 1):  # The sender repeats a point whose response it has missed.
             send_delta(node, NOW_MS - age_ms, value)
         self.assertEqual(values(node, "sales_total[1m]", NOW_MS), ["5", "2", "1"])
+
+    def test_rules_fill_their_gap(self):
+        rules = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "rules.yml")
+        group = "- {name: %s, interval: 500ms, rules: [{record: %s, expr: '%s'}]}\n"
+        rules.write_text("groups:\n" + group % ("one", "r:one", "vector(1)") + group % ("two", "r:two", "2 * r:one"))
+        self.settings += "ruler: {rule_files: ['%s']}\n" % rules
+        clock = self.enterContext(contextlib.closing(Clock()))
+
+        def times(node, metric):
+            found = node.query(metric + "[1h]", time.time() + clock.seconds)
+            return [round(1000 * float(seconds)) for series in found for seconds, _ in series["values"]]
+
+        def has_no_gap(metric):
+            found = times(successor, metric)
+            return len(found) > 1200 and steps(found) == {500}
+
+        def steps(found):
+            return {later - earlier for earlier, later in itertools.pairwise(found)}
+
+        node = self.start(env=clock.env)
+        wait_until(lambda: times(node, "r:two"))
+        first_ms = times(node, "r:one")[0]
+        node.await_idle()
+        node.kill()
+        clock.move(600)
+        successor = self.start(env=clock.env, args=history.take_over(1))
+        for metric in "r:one", "r:two":
+            wait_until(lambda metric=metric: has_no_gap(metric))
+        self.assertIn(first_ms, times(successor, "r:one"))
 
     def test_spans_are_counted_once(self):
         def await_totals():

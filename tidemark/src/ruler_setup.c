@@ -61,6 +61,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
         .auth = process->auth,
         .is_shared = is_shared,
         .evaluates = (c->roles & TIDE_CONFIG_ROLE_RULER) != 0,
+        .takes_over = c->blocks_take_over > 0 && !c->blocks_read_only,
         .builtin_interval_ms = builtin_interval_ms(process),
         /* In a cluster, evaluations mostly wait for others. One more is kept for other tenants. */
         .threads = c->query_threads * (is_shared ? 4 : 1) + 1,

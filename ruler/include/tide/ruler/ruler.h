@@ -101,8 +101,9 @@ struct tide_ruler_options {
     struct tide_cluster_view *cluster; /* For requests to other rulers. May be NULL. */
     /* The users, whose rights decide whether managed groups may read other tenants. May be NULL. */
     struct tide_auth *auth;
-    bool is_shared; /* Other processes have rulers, too: they share the groups. */
-    bool evaluates; /* If not, the ruler only serves the API. */
+    bool is_shared;  /* Other processes have rulers, too: they share the groups. */
+    bool evaluates;  /* If not, the ruler only serves the API. */
+    bool takes_over; /* The store may have results of groups whose states are lost. */
     /* The interval of the built-in rules, which watch Tidemark's own metrics. 0: there are none. */
     int64_t builtin_interval_ms;
     uint32_t
