@@ -13,13 +13,12 @@ static enum tide_err exists(void *context, struct tide_slice name, bool *out)
     return TIDE_OK;
 }
 
-static void adopt(const History__Manifest *manifest, bool checks_all)
+static void adopt(const History__Manifest *manifest, enum tide_err (*merge_as)(struct merge *))
 {
     struct history own = {.kv = {0}}, foreign = {.kv = {0}};
-    struct merge merge = {
-        .own = &own, .foreign = &foreign, .checks_all = checks_all, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
 
-    if (tide__history_apply(&foreign, manifest) == TIDE_OK && tide__merge(&merge) == TIDE_OK)
+    if (tide__history_apply(&foreign, manifest) == TIDE_OK && merge_as(&merge) == TIDE_OK)
         TIDE_ASSERT(merge.merged.live.count + merge.lost.count >= foreign.live.count);
     tide__merge_deinit(&merge);
     tide__history_deinit(&foreign);
@@ -41,8 +40,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         tide_manifest_decode(tide_buf_view(&object), arena, &manifest, NULL) == TIDE_OK &&
         manifest->shard < TIDE_SHARDS_MAX) {
         (void)!tide_manifest_description(manifest, arena, &description);
-        adopt(manifest, false);
-        adopt(manifest, true);
+        adopt(manifest, tide__merge_as_writer);
+        adopt(manifest, tide__merge_as_repair);
     }
     tide_buf_deinit(&object);
     tide_arena_free(arena);

@@ -220,7 +220,7 @@ static void test_merge__keeps_own_blocks_that_exist_after_all_foreign_ones(void 
     put(&foreign.live, "wanted", 2, live);
     put(&foreign.live, "newer", 20, live);
     put(&foreign.marked, "source", 4, compacted);
-    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_int_equal(tide__merge_as_writer(&merge), TIDE_OK);
     assert_int_equal(merge.merged.live.count, 3);
     assert_non_null(find(&merge.merged.live, "wanted"));
     assert_in_range(find(&merge.merged.live, "unpublished")->index, 21, merge.merged.live.last);
@@ -271,7 +271,7 @@ static uint64_t tombstone_after_merge(enum fate fate, bool has_unlisted_block)
                          TIDE_OK);
     transfer_marks(&marked, &foreign.marked);
     assert_int_equal(foreign.marked.ended.count, marked.ended.count);
-    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_int_equal(tide__merge_as_writer(&merge), TIDE_OK);
     index = merged->tombstone_count == 0 ? 0 : merged->tombstones[0]->tombstone.index;
     if (has_unlisted_block && fate == APPLIED) /* It must stay hidden. */
         assert_true(find(merged, "unlisted")->index < index);
@@ -338,12 +338,12 @@ static void test_undelete__leaves_no_downsampled_block_that_hides_its_raw_block(
 static void test_merge__a_cold_source_replaces_its_lost_hot_successor(void **state)
 {
     struct history own = {.live.last = 0}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .checks_all = true, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
 
     (void)state;
     put(&foreign.live, "gone", 19, live);
     put(&foreign.marked, "cold-0000000000000000-source", 4, compacted);
-    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_int_equal(tide__merge_as_repair(&merge), TIDE_OK);
     assert_non_null(find(&merge.lost, "gone"));
     assert_non_null(find(&merge.merged.live, "cold-0000000000000000-source"));
     assert_int_equal(merge.merged.live.count + merge.merged.marked.count, 1);
@@ -353,14 +353,14 @@ static void test_merge__a_cold_source_replaces_its_lost_hot_successor(void **sta
 static void test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_survives(void **state)
 {
     struct history own = {.live.last = 0}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .checks_all = true, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
 
     (void)state;
     put(&foreign.live, "cold-0000000000000000-raw", 19, live);
     put(&foreign.live, "gone-downsampled", 19, live);
     put(&foreign.marked, "cold-0000000000000000-older-downsampled", 5, compacted);
     foreign.live.list[1]->entry.level = foreign.marked.list[0]->entry.level = 5u << 16;
-    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_int_equal(tide__merge_as_repair(&merge), TIDE_OK);
     assert_non_null(find(&merge.lost, "gone-downsampled"));
     assert_non_null(find(&merge.merged.marked, "cold-0000000000000000-older-downsampled"));
     assert_int_equal(merge.merged.live.count, 1);
@@ -371,7 +371,7 @@ static void test_merge__nothing_replaces_a_downsampled_block_whose_raw_block_sur
 static void test_merge__a_downsampled_block_comes_back_only_with_its_raw_block(void **state)
 {
     struct history own = {.live.last = 0}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .checks_all = true, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
 
     (void)state;
     put(&foreign.live, "gone", 19, live);
@@ -379,7 +379,7 @@ static void test_merge__a_downsampled_block_comes_back_only_with_its_raw_block(v
     put(&foreign.marked, "cold-0000000000000000-b-downsampled", 5, compacted);
     foreign.marked.list[0]->entry.level = foreign.marked.list[1]->entry.level = 5u << 16;
     put(&foreign.marked, "cold-0000000000000000-raw-b", 5, compacted);
-    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_int_equal(tide__merge_as_repair(&merge), TIDE_OK);
     assert_non_null(find(&merge.merged.marked, "cold-0000000000000000-a-downsampled"));
     assert_non_null(find(&merge.merged.live, "cold-0000000000000000-b-downsampled"));
     assert_non_null(find(&merge.merged.live, "cold-0000000000000000-raw-b"));
@@ -389,13 +389,13 @@ static void test_merge__a_downsampled_block_comes_back_only_with_its_raw_block(v
 static void test_merge__a_downsampled_block_replaces_one_whose_raw_block_has_expired(void **state)
 {
     struct history own = {.live.last = 0}, foreign = {.live.last = 20};
-    struct merge merge = {.own = &own, .foreign = &foreign, .checks_all = true, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
 
     (void)state;
     put(&foreign.live, "gone-downsampled", 19, live);
     put(&foreign.marked, "cold-0000000000000000-downsampled", 5, compacted);
     foreign.live.list[0]->entry.level = foreign.marked.list[0]->entry.level = 5u << 16;
-    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_int_equal(tide__merge_as_repair(&merge), TIDE_OK);
     assert_non_null(find(&merge.merged.live, "cold-0000000000000000-downsampled"));
     merge_deinit(&merge, &own, &foreign);
 }
@@ -411,7 +411,7 @@ static void test_merge__a_downsampled_block_stays_only_with_its_raw_block(void *
     own.live.list[0]->entry.level = own.live.list[1]->entry.level = 5u << 16;
     put(&own.live, "raw-a-gone", 3, live);
     put(&own.live, "raw-b", 5, live);
-    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_int_equal(tide__merge_as_writer(&merge), TIDE_OK);
     assert_non_null(find(&merge.merged.marked, "a-downsampled"));
     assert_int_equal(find(&merge.merged.live, "b-downsampled")->index,
                      find(&merge.merged.live, "raw-b")->index);
@@ -421,8 +421,7 @@ static void test_merge__a_downsampled_block_stays_only_with_its_raw_block(void *
 static void test_merge__what_a_shorter_retention_has_marked_comes_back(void **state)
 {
     struct history own = {.live.last = 2}, foreign = {.live.last = 20};
-    struct merge merge = {
-        .own = &own, .foreign = &foreign, .keeps_expired = true, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
     Store__Tombstone message = STORE__TOMBSTONE__INIT;
 
     (void)state;
@@ -430,22 +429,26 @@ static void test_merge__what_a_shorter_retention_has_marked_comes_back(void **st
     put(&foreign.marked, "expired", 2, (struct mark){MARK_RESTORABLE, MARK_RETENTION, 0});
     put(&foreign.marked, "erased", 2, (struct mark){MARK_RESTORABLE, MARK_ERASED, 0});
     assert_int_equal(tide__tombstones_add(&foreign.marked, &message, 0, 6), TIDE_OK);
-    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_int_equal(tide__merge_revive_expired(&merge), TIDE_OK);
+    assert_int_equal(tide__merge_as_writer(&merge), TIDE_OK);
     assert_non_null(find(&merge.merged.live, "expired"));
     assert_non_null(find(&merge.merged.marked, "erased"));
     assert_int_equal(merge.merged.live.tombstone_count, 1); /* What was deleted in it stays so. */
     merge_deinit(&merge, &own, &foreign);
 }
 
-static void test_merge__a_reader_waits_for_blocks_that_have_not_arrived(void **state)
+static void test_merge__a_reader_finds_missing_blocks_and_keeps_none_of_its_own(void **state)
 {
     struct history own = {.live.last = 2}, foreign = {.live.last = 4};
-    struct merge merge = {.own = &own, .foreign = &foreign, .is_read_only = true, .exists = exists};
+    struct merge merge = {.own = &own, .foreign = &foreign, .exists = exists};
 
     (void)state;
     put(&own.live, "source", 2, live);
     put(&foreign.live, "gone", 3, live);
-    assert_int_equal(tide__merge(&merge), TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(tide__merge_find_lost(&merge), TIDE_OK);
+    assert_non_null(find(&merge.lost, "gone"));
+    assert_int_equal(tide__merge_as_reader(&merge), TIDE_OK);
+    assert_int_equal(merge.merged.live.count, 0);
     merge_deinit(&merge, &own, &foreign);
 }
 
@@ -471,7 +474,7 @@ int main(void)
         cmocka_unit_test(test_merge__a_downsampled_block_replaces_one_whose_raw_block_has_expired),
         cmocka_unit_test(test_merge__a_downsampled_block_stays_only_with_its_raw_block),
         cmocka_unit_test(test_merge__what_a_shorter_retention_has_marked_comes_back),
-        cmocka_unit_test(test_merge__a_reader_waits_for_blocks_that_have_not_arrived),
+        cmocka_unit_test(test_merge__a_reader_finds_missing_blocks_and_keeps_none_of_its_own),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

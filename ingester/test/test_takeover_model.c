@@ -254,7 +254,7 @@ static void adopt(struct world *world, struct volume *volume)
     struct merge merge = {
         .own = volume->history, .foreign = world->stored, .exists = exists, .context = world};
 
-    assert_int_equal(tide__merge(&merge), TIDE_OK);
+    assert_int_equal(tide__merge_as_writer(&merge), TIDE_OK);
     volume->history = history_new();
     *volume->history = merge.merged;
     merge.merged = (struct history){.kv = {0}};

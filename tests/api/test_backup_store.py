@@ -324,6 +324,34 @@ class Succession(Case):
         tide.stop()
         self.check_earlier_backups_are_foreign(self.start(config.replace(cold, copy) + "blocks: {take_over: 1}\n"))
 
+    def lose_backed_up_blocks(self, store, config):
+        """Returns a process whose last backup has blocks that are gone from its store, and their names."""
+        tide = self.start(config)
+        write(tide, OLD_MS)
+        tiers.flush(tide)
+        earlier = set(tiers.names(store))
+        write(tide, LATER_MS)
+        run("backup", tide, self.place)
+        lost = set(tiers.names(store)) - earlier
+        for name in lost:
+            os.unlink(os.path.join(store, name))
+        return tide, lost
+
+    def test_blocks_that_are_forgotten_stay_in_the_backups(self):
+        store = self.folder()
+        tide, lost = self.lose_backed_up_blocks(store, "shards: 1\nblocks: {store: '%s'}\n" % store)
+        for name in lost:
+            self.assertEqual(history.command(tide, "lost-blocks", "--forget", name)[0], 0)
+        self.check_earlier_backups_are_foreign(tide)
+
+    def test_blocks_that_a_repair_gives_up_stay_in_the_backups(self):
+        store = self.folder()
+        tide, _ = self.lose_backed_up_blocks(store, "shards: 1\nblocks: {store: '%s'}\n" % store)
+        tide.stop()
+        self.assertEqual(history.store_command(store, "repair", "--apply")[0], 0)
+        tide.args = list(history.take_over(2))
+        self.check_earlier_backups_are_foreign(tide.start().wait_for("/-/ready"))
+
     def test_a_rolled_back_volume_keeps_the_backups_that_it_does_not_know(self):
         tide = self.start()
         write(tide, OLD_MS)

@@ -460,6 +460,19 @@ class History(unittest.TestCase):
         self.assertEqual(command(tide, "undelete", "--deletions", "--within", "1h")[0], 0)
         self.assertEqual(counts(tide), ALL)
 
+    def test_within_counts_a_downtime(self):
+        tide = self.start()
+        write(tide, OLD_MS)
+        flush(tide)
+        admin(tide, "tsdb/delete_series?match[]=m{n='1'}")
+        tide.stop()
+        self.clock.move(120 * MINUTE)
+        tide.start().wait_for("/-/ready")
+        admin(tide, "tsdb/delete_series?match[]=m{n='2'}")
+        for within, left in ("1h", COUNT - 1), ("3h", COUNT):
+            self.assertEqual(command(tide, "undelete", "--deletions", "--within", within)[0], 0)
+            self.assertEqual(counts(tide)[0], left)
+
     def test_a_lost_restorable_block_is_forgotten_and_a_migration_goes_on(self):
         tide = self.start()
         write(tide, OLD_MS)
@@ -475,7 +488,7 @@ class History(unittest.TestCase):
         self.assertEqual(command(tide, "lost-blocks"), (3, lost + "\n"))
         status, said = command(tide, "lost-blocks", "--forget", lost)
         self.assertEqual((status, said.splitlines()[0]), (0, "forgot " + lost))
-        self.assertIn("go on deleting the backups that have them", said)
+        self.assertIn("Restore the times of the blocks", said)
         tide.wait_for_log("block store migration is complete")
         self.assertEqual(command(tide, "lost-blocks"), (0, ""))
         self.assertRegex(command(tide, "undelete", "--deletions", "--within", "1h")[1], "undeleted [1-9]")

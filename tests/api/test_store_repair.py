@@ -312,7 +312,7 @@ class StoreRepair(unittest.TestCase):
             said = store_command(store, "repair")[1]
             for line in "give up " + lost, "take in ", "may undo the deletion of metrics of a", 'n="1"':
                 self.assertIn(line, said)
-            self.assertIn("go on deleting the backups that have them", said)
+            self.assertIn("Restore the times of the blocks", said)
             epoch = self.repair(store)
             self.assertIn(b"blocks.take_over=%d " % epoch, tide.request("POST", "/api/v1/admin/backup").body)
             pathlib.Path(tide.config_path).write_text(config(store, "take_over: %d" % epoch))

@@ -125,8 +125,6 @@ int undelete_cli(int argc, char **argv)
         fputs("tidemark undelete: no data is left of a deletion with this id\n", stderr);
         return EXIT_FAILED;
     }
-    if (of_deletions)
-        puts("--within does not count downtimes, so repeat the deletions from just before one");
     return report_undelete(&counts, of_deletions || deletion != NULL, is_dry_run);
 }
 

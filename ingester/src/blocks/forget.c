@@ -1,6 +1,7 @@
 /* Gives up a lost block at the request of an operator. */
 #include "blocks_state_private.h"
 
+#include "tide/base/format.h"
 #include "tide/base/log.h"
 
 /* The change of a mark is tried so often, because flushes and compactions change the catalog. */
@@ -42,6 +43,7 @@ static enum tide_err forget(struct tide_ingester *ingester, uint32_t shard, stru
     if (err != TIDE_ERR_NOT_FOUND)
         return err;
     item.name = tide_proto_bytes(name);
+    item.begins_incarnation = tide_format() >= TIDE_FORMAT_0_5;
     return tide__history_propose(ingester, shard, TIDE__ITEM_FORGET, &item);
 }
 

@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/format.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -204,6 +205,19 @@ static bool begins_replay(const struct adoption *adoption)
            (!is_reader(adoption) || atomic_load(&adoption->state->is_attaching));
 }
 
+/* Returns whether a live block goes without a trace. Then only earlier backups may have its data.
+ */
+static bool gives_up_blocks(const struct history *own, const struct history *merged)
+{
+    for (size_t i = 0; i < own->live.count; i++) {
+        const struct tide_slice name = tide__catalog_at(&own->live, i)->name;
+
+        if (!tide__catalog_has(&merged->live, name) && !tide__catalog_has(&merged->marked, name))
+            return true;
+    }
+    return false;
+}
+
 /* Proposes the merged history, and that the shard knows the manifest from now on. */
 static enum tide_err propose(const struct adoption *adoption, const struct chain *chain,
                              const struct history *own, const struct merge *merge)
@@ -225,8 +239,11 @@ static enum tide_err propose(const struct adoption *adoption, const struct chain
     edit.coverage = tide__coverage_to_message(&merge->merged.coverage,
                                               merge->merged.marked.archive_floor, &coverage);
     edit.replays = begins_replay(adoption);
-    if (!is_reader(adoption))
+    if (!is_reader(adoption)) {
         edit.settings = chain->description->settings;
+        edit.begins_incarnation =
+            tide_format() >= TIDE_FORMAT_0_5 && gives_up_blocks(own, &merge->merged);
+    }
     return tide__history_edit(adoption->ingester, adoption->shard, own, &merge->merged, edit);
 }
 
@@ -295,33 +312,56 @@ static bool has_own_samples(const struct adoption *adoption)
     return backlog.has_client_writes;
 }
 
+static enum tide_err merge_to_follow(const struct adoption *adoption, const struct chain *chain,
+                                     struct merge *merge, struct tide_diag *diag)
+{
+    const bool may_lose = tide__is_of_cold_store(adoption->ingester, chain->description);
+    /* A reader keeps its last state until the next one is complete. An attach has none. */
+    const enum tide_err err =
+        may_lose || merge->own->live.count > 0 ? tide__merge_find_lost(merge) : TIDE_OK;
+
+    if (err == TIDE_OK && !may_lose && merge->lost.count > 0)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "a block of the newest manifest has not arrived in the store yet");
+    return err == TIDE_OK ? tide__merge_as_reader(merge) : err;
+}
+
+static enum tide_err merge_to_write(const struct adoption *adoption, const struct chain *chain,
+                                    struct merge *merge)
+{
+    bool keeps_expired = false;
+    enum tide_err err = TIDE_OK;
+
+    /* A new installation has had nothing that it could want back. */
+    if (is_takeover(adoption, chain) && !atomic_load(&adoption->state->is_attaching))
+        err = keeps_more(adoption->state, chain, &keeps_expired);
+    if (err == TIDE_OK && keeps_expired)
+        err = tide__merge_revive_expired(merge);
+    if (err != TIDE_OK)
+        return err;
+    return tide__is_of_cold_store(adoption->ingester, chain->description)
+               ? tide__merge_as_repair(merge)
+               : tide__merge_as_writer(merge);
+}
+
 static enum tide_err adopt_chain(const struct adoption *adoption, const struct chain *chain,
                                  struct tide_diag *diag)
 {
     struct shard_state *state = adoption->state;
     struct lookup lookup = {adoption, &chain->history.live, diag};
     struct history own = {.kv = {0}};
-    struct merge merge = {.own = &own,
-                          .foreign = &chain->history,
-                          .is_read_only = is_reader(adoption),
-                          .checks_all =
-                              tide__is_of_cold_store(adoption->ingester, chain->description),
-                          .exists = exists_in_store,
-                          .context = &lookup};
+    struct merge merge = {
+        .own = &own, .foreign = &chain->history, .exists = exists_in_store, .context = &lookup};
     const bool has_heads = !is_reader(adoption) && !atomic_load(&state->is_attaching);
     const bool may_overlap =
         has_heads && has_own_samples(adoption) && chain->history.live.count > 0;
     enum tide_err err = copy_without_flush(adoption, &own);
 
-    /* A new installation has had nothing that it could want back. */
-    if (err == TIDE_OK && is_takeover(adoption, chain) && !atomic_load(&state->is_attaching))
-        err = keeps_more(state, chain, &merge.keeps_expired);
     if (err == TIDE_OK)
-        err = tide__merge(&merge);
-    if (err == TIDE_ERR_UNAVAILABLE)
-        tide_diag_set(diag, "a block of the newest manifest has not arrived in the store yet");
+        err = is_reader(adoption) ? merge_to_follow(adoption, chain, &merge, diag)
+                                  : merge_to_write(adoption, chain, &merge);
     if (err == TIDE_OK)
-        err = adopt_kv(adoption, &own.kv, &chain->history.kv, merge.is_read_only);
+        err = adopt_kv(adoption, &own.kv, &chain->history.kv, is_reader(adoption));
     if (err == TIDE_OK)
         err = propose(adoption, chain, &own, &merge);
     if (err == TIDE_OK)
@@ -398,13 +438,12 @@ static enum tide_err adopt_repair(const struct adoption *adoption, const struct 
     struct repair_lookup lookup = {adoption, &own, &chain->history, diag};
     struct merge merge = {.own = chain->last.shard == adoption->shard ? &chain->history : &nothing,
                           .foreign = &own,
-                          .checks_all = true,
                           .exists = is_intact,
                           .context = &lookup};
     enum tide_err err = copy_without_flush(adoption, &own);
 
     if (err == TIDE_OK)
-        err = tide__merge(&merge);
+        err = tide__merge_as_repair(&merge);
     if (err == TIDE_OK)
         err = propose(adoption, chain, &own, &merge);
     if (err == TIDE_OK)

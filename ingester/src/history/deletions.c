@@ -65,8 +65,13 @@ static bool reverts(const struct history *history, const struct undelete *reques
     if (request->deletion != 0)
         return stone->tombstone.deletion == request->deletion &&
                is_of_tenant(request, stone->tombstone.tenant);
-    return request->of_deletions && stone->tombstone.step_ms == 0 &&
-           is_selected(history, request, stone->tombstone.tenant, stone->added_ms);
+    if (!request->of_deletions || stone->tombstone.step_ms != 0)
+        return false;
+    if (stone->tombstone.deletion == 0) /* It is from before format level 10. */
+        return is_selected(history, request, stone->tombstone.tenant, stone->added_ms);
+    return is_of_tenant(request, stone->tombstone.tenant) &&
+           request->now_ms - tide_deletion_latest_ms(stone->tombstone.deletion) <=
+               request->within_ms;
 }
 
 static bool reverts_one_of(const struct history *history, const struct undelete *request,

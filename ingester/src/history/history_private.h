@@ -206,7 +206,9 @@ TIDE_CHECK_RESULT enum tide_err tide__deletion_place(const struct history *truth
 struct undelete {
     struct tide_slice tenant; /* Empty: all. */
     bool of_deletions;        /* It reverts deletions. Otherwise it reverts the retention. */
-    int64_t within_ms;        /* It reverts what has happened in this much uptime. */
+    /* It reverts the deletions of this much time before now_ms, or the retention of this much
+     * uptime. */
+    int64_t within_ms, now_ms;
     uint64_t deletion; /* Unless it is 0, it reverts only the deletion with this id, of any age. */
     bool is_dry_run;
 };
@@ -231,9 +233,6 @@ TIDE_CHECK_RESULT enum tide_err tide__undelete_drop_detached(const struct histor
 /* Makes the history in a store that of a shard, with the blocks that only the shard knows. */
 struct merge {
     const struct history *own, *foreign;
-    bool is_read_only;  /* The shard only follows the manifests, and has no blocks of its own. */
-    bool keeps_expired; /* Its retention keeps more than that of the manifest. */
-    bool checks_all;    /* Any block of the manifest may be lost, as in a repair. */
     /* Sets *exists to whether the object of a block is there. */
     enum tide_err (*exists)(void *context, struct tide_slice name, bool *exists);
     void *context;
@@ -245,9 +244,17 @@ struct merge {
     /* The shard has this many deletions that are not in force in the manifest. */
     size_t dropped_deletions;
 };
-/* Errors: TIDE_ERR_UNAVAILABLE, it is read-only, and a new block has not arrived in the store yet;
- * TIDE_ERR_NO_MEMORY; those of `exists`. It uses neither a store nor a clock by itself. */
-TIDE_CHECK_RESULT enum tide_err tide__merge(struct merge *merge);
+/* Each of these three makes the result. They use neither a store nor a clock by themselves. Errors:
+ * TIDE_ERR_NO_MEMORY; those of `exists`. A reader gets only what the manifest has. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_as_reader(struct merge *merge);
+/* A writer also keeps the blocks that only it knows. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_as_writer(struct merge *merge);
+/* A repair also replaces lost blocks by their sources, and keeps blocks that shards share. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_as_repair(struct merge *merge);
+/* These two steps may come first. This one fills `lost`, which a repair does itself. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_find_lost(struct merge *merge);
+/* Brings back what the retention of the manifest has marked. */
+TIDE_CHECK_RESULT enum tide_err tide__merge_revive_expired(struct merge *merge);
 void tide__merge_deinit(struct merge *merge);
 
 /* ---- fencing.c: all of it is pure ---- */

@@ -14,6 +14,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
 static const struct mark no_mark = {.state = MARK_NONE};
@@ -56,21 +57,38 @@ static uint64_t shifted(struct merge *merge, uint64_t index)
 
 /* ---- The blocks of the manifest ---- */
 
-static enum tide_err take_live(struct merge *merge, const struct tide_block_entry *entry)
+enum tide_err tide__merge_find_lost(struct merge *merge)
 {
-    /* A reader keeps its last state until the next one is complete. An attach has none. */
-    const bool may_lack = merge->checks_all || (merge->is_read_only && merge->own->live.count > 0);
-    bool exists = true;
+    const struct catalog *listed = &merge->foreign->live;
     enum tide_err err = TIDE_OK;
 
-    if (may_lack && !tide__catalog_has(&merge->own->live, entry->name))
-        err = merge->exists(merge->context, entry->name, &exists);
-    if (err != TIDE_OK)
-        return err;
-    if (exists)
-        return tide__catalog_put(&merge->merged.live, entry, no_mark);
-    return merge->checks_all ? tide__catalog_put(&merge->lost, entry, no_mark)
-                             : TIDE_ERR_UNAVAILABLE;
+    for (size_t i = 0; err == TIDE_OK && i < listed->count; i++) {
+        const struct tide_block_entry *entry = tide__catalog_at(listed, i);
+        bool exists = true;
+
+        if (!tide__catalog_has(&merge->own->live, entry->name))
+            err = merge->exists(merge->context, entry->name, &exists);
+        if (err == TIDE_OK && !exists)
+            err = tide__catalog_put(&merge->lost, entry, no_mark);
+    }
+    return err;
+}
+
+enum tide_err tide__merge_revive_expired(struct merge *merge)
+{
+    const struct catalog *marked = &merge->foreign->marked;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < marked->count; i++) {
+        const struct block *block = marked->list[i];
+        bool exists = false;
+
+        if (block->mark.reason == MARK_RETENTION && block->mark.state == MARK_RESTORABLE)
+            err = merge->exists(merge->context, block->entry.name, &exists);
+        if (err == TIDE_OK && exists)
+            err = add_live(merge, &block->entry);
+    }
+    return err;
 }
 
 /* Returns whether a marked block may have data that is lost otherwise. A downsampled block whose
@@ -109,12 +127,33 @@ static enum tide_err take_marked(struct merge *merge, const struct block *block)
         TIDE_CODE_PROBE("manifest: a marked block may replace a lost one");
         err = merge->exists(merge->context, block->entry.name, &comes_back);
     }
-    if (reason == MARK_RETENTION && block->mark.state == MARK_RESTORABLE && merge->keeps_expired)
-        err = merge->exists(merge->context, block->entry.name, &comes_back);
     if (err != TIDE_OK)
         return err;
     return comes_back ? add_live(merge, &block->entry)
                       : tide__catalog_put(&merge->merged.marked, &block->entry, block->mark);
+}
+
+static enum tide_err take_blocks(struct merge *merge)
+{
+    const struct history *own = merge->own, *foreign = merge->foreign;
+    enum tide_err err = TIDE_OK;
+
+    merge->merged.live.last = tide_max_u64(own->live.last, foreign->live.last);
+    merge->merged.live.uptime_ms = foreign->live.uptime_ms;
+    merge->merged.coverage = foreign->coverage;
+    merge->merged.marked.archive_floor = foreign->marked.archive_floor;
+    for (size_t i = 0; err == TIDE_OK && i < foreign->live.count; i++)
+        if (!tide__catalog_has(&merge->lost, tide__catalog_at(&foreign->live, i)->name))
+            err = tide__catalog_put(&merge->merged.live, tide__catalog_at(&foreign->live, i),
+                                    no_mark);
+    /* Raw blocks come first, here and below, because their downsampled blocks share their fate. */
+    for (size_t i = 0; err == TIDE_OK && i < foreign->marked.count; i++)
+        if (!is_downsampled(tide__catalog_at(&foreign->marked, i)))
+            err = take_marked(merge, foreign->marked.list[i]);
+    for (size_t i = 0; err == TIDE_OK && i < foreign->marked.count; i++)
+        if (is_downsampled(tide__catalog_at(&foreign->marked, i)))
+            err = take_marked(merge, foreign->marked.list[i]);
+    return err;
 }
 
 /* ---- The blocks that only this copy has ---- */
@@ -153,9 +192,7 @@ static enum tide_err keep_live(struct merge *merge, struct tide_block_entry entr
     bool exists = true;
     enum tide_err err = TIDE_OK;
 
-    /* The object of a shared block says nothing: another shard may be what keeps it. */
-    if (is_merged(merge, entry.name) || merge->is_read_only ||
-        (tide__block_is_shared(&entry) && !merge->checks_all))
+    if (is_merged(merge, entry.name))
         return TIDE_OK;
     err = merge->exists(merge->context, entry.name, &exists);
     if (err != TIDE_OK || !exists)
@@ -177,7 +214,7 @@ static enum tide_err keep_marked(struct merge *merge, const struct block *block)
     bool exists = true;
     enum tide_err err = TIDE_OK;
 
-    if (is_merged(merge, block->entry.name) || merge->is_read_only)
+    if (is_merged(merge, block->entry.name))
         return TIDE_OK;
     err = merge->exists(merge->context, block->entry.name, &exists);
     if (err != TIDE_OK || !exists)
@@ -187,29 +224,35 @@ static enum tide_err keep_marked(struct merge *merge, const struct block *block)
     return tide__catalog_put(&merge->merged.marked, &block->entry, mark);
 }
 
-static enum tide_err merge_blocks(struct merge *merge)
+static bool is_unshared(const struct tide_block_entry *entry)
 {
-    const struct history *own = merge->own, *foreign = merge->foreign;
+    return !tide__block_is_shared(entry);
+}
+
+static enum tide_err keep_live_blocks(struct merge *merge,
+                                      bool (*is_chosen)(const struct tide_block_entry *))
+{
+    const struct catalog *live = &merge->own->live;
     const uint64_t common = common_index(merge);
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && i < foreign->live.count; i++)
-        err = take_live(merge, tide__catalog_at(&foreign->live, i));
-    /* Raw blocks come first, here and below, because their downsampled blocks share their fate. */
-    for (size_t i = 0; err == TIDE_OK && i < foreign->marked.count; i++)
-        if (!is_downsampled(tide__catalog_at(&foreign->marked, i)))
-            err = take_marked(merge, foreign->marked.list[i]);
-    for (size_t i = 0; err == TIDE_OK && i < foreign->marked.count; i++)
-        if (is_downsampled(tide__catalog_at(&foreign->marked, i)))
-            err = take_marked(merge, foreign->marked.list[i]);
-    for (size_t i = 0; err == TIDE_OK && i < own->live.count; i++)
-        if (!is_downsampled(tide__catalog_at(&own->live, i)))
-            err = keep_live(merge, *tide__catalog_at(&own->live, i), common);
-    for (size_t i = 0; err == TIDE_OK && i < own->live.count; i++)
-        if (is_downsampled(tide__catalog_at(&own->live, i)))
-            err = keep_live(merge, *tide__catalog_at(&own->live, i), common);
-    for (size_t i = 0; err == TIDE_OK && i < own->marked.count; i++)
-        err = keep_marked(merge, own->marked.list[i]);
+    for (size_t i = 0; err == TIDE_OK && i < live->count; i++)
+        if (is_chosen(tide__catalog_at(live, i)) && !is_downsampled(tide__catalog_at(live, i)))
+            err = keep_live(merge, *tide__catalog_at(live, i), common);
+    for (size_t i = 0; err == TIDE_OK && i < live->count; i++)
+        if (is_chosen(tide__catalog_at(live, i)) && is_downsampled(tide__catalog_at(live, i)))
+            err = keep_live(merge, *tide__catalog_at(live, i), common);
+    return err;
+}
+
+/* The object of a shared block says nothing: another shard may be what keeps it. */
+static enum tide_err keep_own_blocks(struct merge *merge)
+{
+    const struct catalog *marked = &merge->own->marked;
+    enum tide_err err = keep_live_blocks(merge, is_unshared);
+
+    for (size_t i = 0; err == TIDE_OK && i < marked->count; i++)
+        err = keep_marked(merge, marked->list[i]);
     return err;
 }
 
@@ -227,7 +270,7 @@ static enum tide_err place_all(struct merge *merge, const struct catalog *list)
 
 /* The shard's own tombstones count only where the manifest is done with them, because the other
  * copy has not erased the data of a block that it does not list. */
-static enum tide_err merge_tombstones(struct merge *merge)
+static enum tide_err place_tombstones(struct merge *merge)
 {
     const struct history *own = merge->own, *foreign = merge->foreign;
     const struct catalog *const lists[] = {&foreign->live, &foreign->marked, &own->live,
@@ -239,24 +282,40 @@ static enum tide_err merge_tombstones(struct merge *merge)
     for (size_t i = 0; i < own->live.tombstone_count; i++)
         merge->dropped_deletions += own->live.tombstones[i]->tombstone.step_ms <= 0 &&
                                     !tide__deletion_is_in_force(foreign, own->live.tombstones[i]);
-    return err;
-}
-
-enum tide_err tide__merge(struct merge *merge)
-{
-    const uint64_t own_last = merge->own->live.last, foreign_last = merge->foreign->live.last;
-    enum tide_err err;
-
-    merge->merged.live.last = own_last > foreign_last ? own_last : foreign_last;
-    merge->merged.live.uptime_ms = merge->foreign->live.uptime_ms;
-    merge->merged.coverage = merge->foreign->coverage;
-    merge->merged.marked.archive_floor = merge->foreign->marked.archive_floor;
-    err = merge_blocks(merge);
-    if (err == TIDE_OK)
-        err = merge_tombstones(merge);
     for (size_t i = 0; i < merge->merged.marked.count; i++) /* Else a live block is deleted. */
         TIDE_ASSERT(!tide__catalog_has(&merge->merged.live,
                                        tide__catalog_at(&merge->merged.marked, i)->name) ||
                     err != TIDE_OK);
     return err;
+}
+
+/* ---- The steps of each role ---- */
+
+enum tide_err tide__merge_as_reader(struct merge *merge)
+{
+    const enum tide_err err = take_blocks(merge);
+
+    return err == TIDE_OK ? place_tombstones(merge) : err;
+}
+
+enum tide_err tide__merge_as_writer(struct merge *merge)
+{
+    enum tide_err err = take_blocks(merge);
+
+    if (err == TIDE_OK)
+        err = keep_own_blocks(merge);
+    return err == TIDE_OK ? place_tombstones(merge) : err;
+}
+
+enum tide_err tide__merge_as_repair(struct merge *merge)
+{
+    enum tide_err err = tide__merge_find_lost(merge);
+
+    if (err == TIDE_OK)
+        err = take_blocks(merge);
+    if (err == TIDE_OK)
+        err = keep_live_blocks(merge, tide__block_is_shared);
+    if (err == TIDE_OK)
+        err = keep_own_blocks(merge);
+    return err == TIDE_OK ? place_tombstones(merge) : err;
 }

@@ -1,6 +1,6 @@
 /* Decides what each shard should list: all intact blocks, and no others.
  *
- * That is the job of a takeover, too, so tide__merge() does it. The readable manifests play the
+ * That is the job of a takeover, too, so merge.c does it. The readable manifests play the
  * part of the store, and the unreferenced blocks that of the blocks that only the new writer knows.
  * So these come after all tombstones, a lost block is dropped, and marked blocks that have its data
  * come back. */
@@ -320,12 +320,9 @@ static enum tide_err plan_shard(struct inventory *inventory, struct inventory_sh
     struct lookup lookup = {inventory, diag};
     enum tide_err err;
 
-    shard->plan = (struct merge){.own = &shard->added,
-                                 .foreign = &shard->base,
-                                 .checks_all = true,
-                                 .exists = is_usable,
-                                 .context = &lookup};
-    err = tide__merge(&shard->plan);
+    shard->plan = (struct merge){
+        .own = &shard->added, .foreign = &shard->base, .exists = is_usable, .context = &lookup};
+    err = tide__merge_as_repair(&shard->plan);
     shard->plan.context = NULL;
     drop_lost_marks(inventory, &shard->plan.merged.marked);
     shard->plan.merged.kv = shard->base.kv;

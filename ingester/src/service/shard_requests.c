@@ -214,6 +214,7 @@ static enum tide_err handle_undelete(struct request_call *call)
     const struct undelete undelete = {.tenant = tide_proto_slice(request->tenant),
                                       .of_deletions = request->of_deletions,
                                       .within_ms = request->within_ms,
+                                      .now_ms = tide_clock_wall_ms(),
                                       .deletion = request->deletion,
                                       .is_dry_run = request->is_dry_run};
     struct undelete_result result = {.blocks = 0};

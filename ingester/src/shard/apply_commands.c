@@ -134,6 +134,8 @@ static void apply_forget(struct tide_shard *shard, const Store__Forget *forget,
     pthread_rwlock_wrlock(&state->lock);
     if (!tide__catalog_remove(&state->blocks, tide_proto_slice(forget->name)))
         *outcome = TIDE_ERR_NOT_FOUND;
+    else if (forget->begins_incarnation)
+        state->incarnation += state->next_index;
     tide__tombstones_expire(&state->blocks);
     pthread_rwlock_unlock(&state->lock);
     tide__catalog_note_change(shard);

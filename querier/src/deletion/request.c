@@ -20,8 +20,6 @@
 #define RELATIVE_SECONDS_MIN (-1e9)
 /* A large deletion tries this often whether compaction has made room for its next tombstone. */
 #define ROOM_POLL_MS 1000
-/* Scripts that read numbers as doubles keep such an id exact. */
-#define ID_COUNT (UINT64_C(1) << 53)
 
 static const char *const item_names[TIDE_SIGNALS] = {"samples", "lines", "spans"};
 
@@ -171,7 +169,7 @@ enum tide_err tide__deletion_by_ids(struct deletion *deletion, tide__deletion_se
 /* ---- Requests ---- */
 
 /* The id is given out before anything is deleted, since a request that fails may have deleted a
- * part. It is random, so that it says nothing of the request. */
+ * part. It says nothing of the request but its time. */
 static enum tide_err draw_id(struct deletion *deletion)
 {
     struct call *call = deletion->call;
@@ -181,7 +179,7 @@ static enum tide_err draw_id(struct deletion *deletion)
 
     if (err != TIDE_OK)
         return err;
-    deletion->scope.deletion = bits % ID_COUNT + 1;
+    deletion->scope.deletion = tide_deletion_id(tide_clock_wall_ms(), bits);
     snprintf(text, sizeof(text), "%" PRIu64, deletion->scope.deletion);
     tide_http_add_header(call->x, "Tidemark-Deletion", text);
     tide_log(TIDE_LOG_INFO, "querier", "received a deletion", "deletion=%s tenant=%.*s of=%s", text,

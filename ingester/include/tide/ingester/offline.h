@@ -10,11 +10,8 @@
 
 /* What each command that gives up lost blocks tells the operator. */
 #define TIDE_GIVEN_UP_BLOCKS_WARNING                                                               \
-    "Restore the times of the blocks that are given up soon, because backup.keep and --keep go "   \
-    "on "                                                                                          \
-    "deleting the backups that have them. If such a block was downsampled, its downsampled "       \
-    "blocks "                                                                                      \
-    "stay, and queries read them in place of the restored samples.\n"
+    "Restore the times of the blocks that are given up. If such a block was downsampled, its "     \
+    "downsampled blocks stay, and queries read them in place of the restored samples.\n"
 
 /* Everything is borrowed during the call. */
 struct tide_offline_options {

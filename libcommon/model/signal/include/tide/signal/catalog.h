@@ -119,8 +119,26 @@ struct tide_tombstone {
     /* Only for logs and traces: unless it is empty, this sorted list (item_ids.h) has the items
      * that are deleted, and there are no matchers or filters. Borrowed. */
     struct tide_slice item_ids;
-    uint64_t deletion; /* All tombstones of one request have this random id. 0: it has none. */
+    uint64_t
+        deletion; /* All tombstones of one request have this tide_deletion_id(). 0: it has none. */
 };
+
+/* The id of a deletion has its second, above random bits. With 53 bits in all, it stays exact in
+ * scripts that read numbers as doubles. */
+#define TIDE_DELETION_RANDOM_BITS 21
+static inline uint64_t tide_deletion_id(int64_t now_ms, uint64_t random)
+{
+    const uint64_t noise = random >> (64 - TIDE_DELETION_RANDOM_BITS);
+
+    return (uint64_t)(uint32_t)(now_ms / 1000) << TIDE_DELETION_RANDOM_BITS |
+           (noise == 0 ? 1 : noise);
+}
+/* Returns the end of the second in which a deletion was received. */
+static inline int64_t tide_deletion_latest_ms(uint64_t id)
+{
+    return (int64_t)(uint32_t)(id >> TIDE_DELETION_RANDOM_BITS) * 1000 + 999;
+}
+
 /* Returns whether a line satisfies all line filters. */
 bool tide_tombstone_hits_line(const struct tide_tombstone *tombstone, struct tide_slice line);
 static inline bool tide_tombstone_is_retention(const struct tide_tombstone *tombstone)
