@@ -744,6 +744,15 @@ class Bucket(Case):
         s3 = "s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}" % self.proxy.port
         return super().start(more + ", " + s3, env=dict(env, **KEYS, no_proxy="*"), **options)
 
+    def test_a_recent_snapshot_gives_no_short_answer_without_a_warning(self):
+        node = self.start()
+        self.roll_back(node)
+        self.proxy.always["GET"] = change_answer(lambda *answer: time.sleep(0.05) or answer)
+        path = "/api/v1/query?" + urllib.parse.urlencode({"query": "m[1s]", "time": (NOW_MS + 5500) / 1000})
+        node.start()
+        answer = answered(lambda: node.request("GET", path, headers={"X-Scope-OrgID": "a"})).json()
+        self.assertTrue(len(answer["data"]["result"]) == COUNT or WARNING in str(answer.get("warnings")), answer)
+
     def test_writes_go_on_while_it_is_away(self):
         node = self.start("archive_interval: 1s")
         node.await_idle()

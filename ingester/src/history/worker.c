@@ -303,6 +303,8 @@ static enum tide_err visit(struct history_worker *worker, uint32_t id,
     atomic_store(&shard->seen_version, version);
     atomic_store(&shard->seen_verdict, atomic_load(&worker->replicas.version));
     err = step_locked(worker, &shard->writer, &cause);
+    if (err != TIDE_ERR_CONFLICT && err != TIDE_ERR_NOT_LEADER)
+        atomic_store(&ingester->comparison_ms[id], TIDE__COMPARED);
     if (err == TIDE_OK)
         atomic_store(&shard->writer.published_version, version);
     if (err == TIDE_OK || err == TIDE_ERR_DISK_FULL)
@@ -396,6 +398,22 @@ static void note_if_failing(const struct history_worker *worker, uint32_t id)
         tide_idle_note_busy("shard %u has failed, and will be retried", id);
 }
 
+/* A replica that has followed another leader relies on the comparison which that one has made. */
+static void note_if_followed(struct tide_ingester *ingester, uint32_t id)
+{
+    struct tide_shard *shard = atomic_load(&ingester->comparison_ms[id]) == TIDE__COMPARED
+                                   ? NULL
+                                   : tide__shard_use(ingester, id);
+    struct tide_raft_group_stats stats;
+
+    if (shard == NULL)
+        return;
+    tide_raft_group_stats(shard->group, &stats);
+    if (stats.complete_ms != 0 && !tide__shard_proposes(shard))
+        atomic_store(&ingester->comparison_ms[id], TIDE__COMPARED);
+    tide__shard_release(shard);
+}
+
 /* Visits the shards that are due, or all of them for a sweep. sweep may be NULL. */
 static void visit_shards(struct history_worker *worker, struct sweep *sweep)
 {
@@ -409,6 +427,7 @@ static void visit_shards(struct history_worker *worker, struct sweep *sweep)
         enum writer_role role;
 
         if (!leads(ingester, id)) {
+            note_if_followed(ingester, id);
             if (followers_write && tide__history_holds(ingester, id))
                 follow(worker, id);
             else

@@ -18,6 +18,9 @@
 /* How long a query waits here for the writes of its token, in all shards together. After that the
  * query tries another replica. */
 #define TOKEN_WAIT_MS 200
+/* A store that is away must not stop queries and alerts for longer after a start. */
+#define COMPARISON_WAIT_MS 3000
+#define COMPARISON_POLL_MS 2
 /* How often a query that waits for proofs checks whether their thread is stuck. */
 #define STUCK_POLL_MS 250
 
@@ -466,6 +469,26 @@ static int by_keys(const void *a, const void *b)
     return (x->first > y->first) - (x->first < y->first);
 }
 
+/* The disks may have gone back to a snapshot. Only the leader's first look at the store shows that,
+ * and begins the replay of what the shard lacks. */
+static void await_comparison(struct tide_ingester *ingester, const struct tide_pinned *pinned)
+{
+    int64_t until_ms = 0;
+
+    for (size_t i = 0; i < pinned->count; i++) {
+        _Atomic int64_t *shared_ms = &ingester->comparison_ms[pinned->pins[i].shard];
+        int64_t unset_ms = 0;
+
+        if (atomic_load(shared_ms) == TIDE__COMPARED)
+            continue;
+        if (until_ms == 0)
+            until_ms = tide_clock_mono_ms() + COMPARISON_WAIT_MS;
+        (void)atomic_compare_exchange_strong(shared_ms, &unset_ms, until_ms);
+        while (atomic_load(&ingester->archives) && tide_clock_mono_ms() < atomic_load(shared_ms))
+            tide_clock_sleep_ms(COMPARISON_POLL_MS);
+    }
+}
+
 /* Returns whether a shard may lack items that a query asks for, until it has replayed them. */
 static bool is_incomplete(struct shard_state *state, const struct tide_pin_request *select)
 {
@@ -510,6 +533,8 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
         qsort(out->pins, out->count, sizeof(*out->pins), by_keys);
     if (err != TIDE_OK)
         tide_pinned_release(out);
+    if (select->tenant.len > 0)
+        await_comparison(ingester, out);
     for (size_t i = 0; select->tenant.len > 0 && i < out->count; i++) {
         if (is_incomplete(out->pins[i].state, select))
             tide_query_note_incomplete(limits);
