@@ -9,7 +9,7 @@
 #   scripts/test.sh full           those, and the steps that pull requests add
 #   scripts/test.sh nightly        all steps, with the long mode of each test. It takes hours
 #   scripts/test.sh STEP...        only these steps
-#   scripts/test.sh --list TIER    prints the steps of `ci`, `full`, `nightly` or `release`; with `internet`, those that need the internet
+#   scripts/test.sh --list TIER    prints the steps of `ci`, `full`, `nightly` or `release`
 #
 # The steps that run by default:
 #   format   formatters and linters for C, Python, shell, TypeScript and documents
@@ -54,7 +54,7 @@
 # Two more nightly steps need the internet. All others need only package registries:
 #   mixins           the dashboards of the monitoring mixins, from their git repository or the copy that MIXINS names
 #   kube_prometheus  the copies of kube-prometheus and of its chart that KUBE_PROMETHEUS and KUBE_PROMETHEUS_STACK name
-# The steps that `scripts/release.py check` adds to the nightly ones:
+# Steps of no tier. `scripts/release.py check` runs the last:
 #   documents   the tests of other steps that read documents
 #   packages    builds the packages for amd64 and arm64
 #
@@ -92,11 +92,7 @@ case $* in
     exit 0
     ;;
 "--list release")
-    echo "documents $nightly_steps packages" | tr ' ' '\n'
-    exit 0
-    ;;
-"--list internet")
-    echo "$internet_steps" | tr ' ' '\n'
+    echo "$full_steps pairs floods power_cuts kubernetes sources packages" | tr ' ' '\n'
     exit 0
     ;;
 "") steps=$default_steps ;;

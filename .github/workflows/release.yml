@@ -1,6 +1,6 @@
 # Builds the packages of a tag such as v0.3.0, scans and signs them, attaches them to a draft of its release, and pushes the
 # image to GitHub's registry.
-# It runs no tests: `scripts/release.py check` has recorded them in tests/release-record.jsonl.
+# It runs no tests: `scripts/release.py check` has run them before the tag.
 name: Release
 
 on:
