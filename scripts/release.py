@@ -113,14 +113,18 @@ def runs_of(tree):
     for step in output_of("scripts/test.sh", "--list", "release").split():
         if step == "sim":
             for n in range(SIM_RUNS):
-                yield f"sim-{n + 1}", step, {"TEST_SEED": seed + n * SIM_SEEDS, "SIM_SEEDS": SIM_SEEDS}
+                yield f"sim-{n + 1}", step, {
+                    "TEST_SEED": seed + n * SIM_SEEDS,
+                    "SIM_SEEDS": SIM_SEEDS,
+                    "TEST_LONG": int(n == 0),
+                }
         else:
-            yield step, step, {"TEST_SEED": seed}
+            yield step, step, {"TEST_SEED": seed, "TEST_LONG": int(step == "power_cuts")}
 
 
 def passes(step, variables):
     """Returns False if this machine cannot run the step. Exits if it fails."""
-    command = ["env", "TEST_NO_SKIP=1", *(f"{name}={value}" for name, value in variables.items())]
+    command = ["env", "TEST_NO_SKIP=1", "TEST_WERROR=1", *(f"{name}={value}" for name, value in variables.items())]
     command += ["scripts/test.sh", step]
     print("release: " + " ".join(command), flush=True)
     code = subprocess.call(command, env=environment())
@@ -130,7 +134,9 @@ def passes(step, variables):
 
 
 def check(list_only):
-    tree = clean_tree()
+    tree, version = clean_tree(), versions_in("CMakeLists.txt")[0]
+    if found := list(faults(version)):  # Their mend would void the steps.
+        sys.exit("\n".join("release: " + fault for fault in found))
     state = pathlib.Path(os.environ.get("XDG_STATE_HOME") or pathlib.Path.home() / ".local/state")
     passed = state / "tidemark/release" / tree
     missing = []
@@ -145,12 +151,8 @@ def check(list_only):
         passed.mkdir(parents=True, exist_ok=True)
         (passed / name).touch()
 
-    version = versions_in("CMakeLists.txt")[0]
-    found = list(faults(version))
     if missing:
-        found.append("these have not run: " + " ".join(missing))
-    if found:
-        sys.exit("\n".join("release: " + fault for fault in found))
+        sys.exit("release: these have not run: " + " ".join(missing))
     print(f"release: {version} has passed. Tag this commit as v{version}.")
 
 

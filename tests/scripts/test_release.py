@@ -76,8 +76,9 @@ class Commands(unittest.TestCase):
         self.release("prepare", "9.10.0")
         self.shell(COMMIT)
 
-    def test_passed_steps_are_no_release_until_the_files_are_prepared(self):
+    def test_nothing_runs_until_the_files_are_prepared(self):
         self.release("check", error="CHANGELOG.md begins with Unreleased")
+        self.assertEqual(self.take_calls(), [])
         for version in "9.9.0", "9.10", "v10.0.0":
             self.release("prepare", version, error="is not a version after 9.9.0")
         self.prepare()
@@ -111,11 +112,13 @@ class Commands(unittest.TestCase):
         self.assertNotEqual(after, before)
 
     def test_a_step_that_the_machine_cannot_run_is_named_and_the_others_go_on(self):
+        self.prepare()
         self.write("build/format", "exit 77")
         self.release("check", error="have not run: format\n")
         self.assertEqual(self.take_calls()[-1][0], "unit")
 
     def test_only_runs_of_a_clean_tree_count(self):
+        self.prepare()
         self.write("new.c", "")
         self.release("check", error="not committed")
         self.assertEqual(self.take_calls(), [])
