@@ -11,26 +11,32 @@
 /* The last evaluations may have reached the WAL archive in only some shards. */
 #define TORN_MS 60000
 
+struct search {
+    const struct tide__group *group;
+    int64_t newest_ms;
+};
+
+/* Another group or a sender may write the same series, but at other times. */
 static enum tide_err see_last(void *context, struct tide_labels,
                               const struct tide_series_samples *samples)
 {
-    int64_t *newest_ms = context;
+    struct search *search = context;
 
-    *newest_ms = tide_max_i64(*newest_ms, samples->times_ms[samples->count - 1]);
+    for (size_t i = samples->count; i-- > 0 && samples->times_ms[i] > search->newest_ms;)
+        if (tide__first_data_ms(search->group, samples->times_ms[i]) == samples->times_ms[i])
+            search->newest_ms = samples->times_ms[i];
     return TIDE_OK;
 }
 
-static enum tide_err find_newest(const struct tide__group *group,
-                                 const struct tide__eval_context *env,
-                                 struct tide__time_range times, int64_t *newest_ms,
-                                 struct tide_diag *diag)
+static enum tide_err find_newest(struct search *search, const struct tide__eval_context *env,
+                                 struct tide__time_range times, struct tide_diag *diag)
 {
+    const struct tide__group *group = search->group;
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < group->rule_count; i++)
         if (!group->rules[i].alerts)
-            err =
-                tide__results_read(group, &group->rules[i], env, times, see_last, newest_ms, diag);
+            err = tide__results_read(group, &group->rules[i], env, times, see_last, search, diag);
     return err;
 }
 
@@ -53,20 +59,20 @@ enum tide_err tide__takeover_gap_find(struct tide__group_state *state,
                                       const struct tide__eval_context *env, struct tide_diag *diag)
 {
     const int64_t end_ms = state->takeover_ms;
-    int64_t newest_ms = INT64_MIN, searched_ms = 0;
+    struct search search = {state->group, INT64_MIN};
+    int64_t searched_ms = 0;
 
-    while (newest_ms == INT64_MIN && searched_ms < GAP_MS_MAX) {
+    while (search.newest_ms == INT64_MIN && searched_ms < GAP_MS_MAX) {
         const int64_t reach_ms = tide_min_i64(2 * searched_ms + FIRST_WINDOW_MS, GAP_MS_MAX);
         const enum tide_err err = find_newest(
-            state->group, env, (struct tide__time_range){end_ms - reach_ms, end_ms - searched_ms},
-            &newest_ms, diag);
+            &search, env, (struct tide__time_range){end_ms - reach_ms, end_ms - searched_ms}, diag);
 
         if (err != TIDE_OK)
             return err;
         searched_ms = reach_ms;
     }
-    if (newest_ms != INT64_MIN)
-        plan_gap(state, (struct tide__time_range){newest_ms - TORN_MS, end_ms});
+    if (search.newest_ms != INT64_MIN)
+        plan_gap(state, (struct tide__time_range){search.newest_ms - TORN_MS, end_ms});
     state->takeover_ms = 0;
     return TIDE_OK;
 }
