@@ -1,13 +1,16 @@
 """The WAL archive of a cluster: failovers, splits and quorum loss. api/test_wal_archive.py has the rest."""
 import contextlib
 import os
+import shutil
+import signal
 import tempfile
+import time
 import unittest
 
 import history
 import tiers
 from cluster import ONLY_LOAD_OF_TEST, Cluster
-from object_store import KEYS, Proxy, Server, say
+from object_store import KEYS, Proxy, Server, change_answer, say
 from tidemark import Tidemark
 from tiers import ALL, NOW_MS, counts, write
 from waiting import eventually, wait_until
@@ -79,6 +82,42 @@ class WalArchive(unittest.TestCase):
             refused = len(proxy.seen("GET"))
             wait_until(lambda: len(proxy.seen("GET")) >= refused + 3, "the leader does not retry")
             self.assertEqual([put.path for put in proxy.seen("PUT") if "/wal/" in put.path], [])
+
+    def test_no_replica_of_a_recent_snapshot_gives_a_short_answer_without_a_warning(self):
+        server = self.enterContext(contextlib.closing(Server("127.0.0.1", "blocks")))
+        proxy = self.enterContext(contextlib.closing(Proxy(server.port)))
+        snapshots, self.store = self.enterContext(tempfile.TemporaryDirectory()), "s3://blocks/snapshot"
+        path = "/api/v1/query?query=m[1s]&time=%.3f" % (TIMES[1] / 1000 + 0.5)
+
+        def all_are_complete():
+            replies = [node.request("GET", path, headers={"X-Scope-OrgID": "a"}) for node in nodes]
+            answers = [reply.json() for reply in replies if reply.status == 200]
+            unwarned = [len(answer["data"]["result"]) for answer in answers if not answer.get("warnings")]
+            self.assertLessEqual(set(unwarned), {tiers.COUNT})
+            return len(unwarned) == len(nodes)
+
+        with self.cluster("s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}" % proxy.port, shards=1) as cluster:
+            nodes = cluster.ingesters
+            cluster.wait_settled()
+            write(nodes[0], TIMES[0])
+            nodes[0].await_idle()
+            for node in nodes:
+                node.process.send_signal(signal.SIGSTOP)
+            copies = [shutil.copytree(node.data_dir, "%s/%d" % (snapshots, n)) for n, node in enumerate(nodes)]
+            for node in nodes:
+                node.process.send_signal(signal.SIGCONT)
+            write(nodes[0], TIMES[1])
+            nodes[0].await_idle()
+            for node, copy in zip(nodes, copies):
+                node.kill()
+                shutil.rmtree(node.data_dir)
+                shutil.move(copy, node.data_dir)
+            proxy.always["GET"] = change_answer(lambda *answer: time.sleep(0.02) or answer)
+            for node in nodes:
+                node.launch()
+            for node in nodes:
+                node.wait_for("/-/healthy")
+            wait_until(all_are_complete)
 
     def test_a_survivor_gets_what_it_has_missed(self):
         with self.cluster(shards=2) as cluster:

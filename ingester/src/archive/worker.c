@@ -383,6 +383,7 @@ enum tide_err tide__archive_new(struct tide_ingester *ingester)
     publish_position_locked(archive);
     /* The logs are replayed before the stores are known, and their pushes may need records. */
     atomic_store(&ingester->archives, ingester->options.archive_interval_ms > 0);
+    ingester->has_archive = uploads;
     archive->replayer = tide__replayer_new(ingester);
     return archive->replayer == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }

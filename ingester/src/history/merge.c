@@ -224,15 +224,21 @@ static enum tide_err keep_marked(struct merge *merge, const struct block *block)
     return tide__catalog_put(&merge->merged.marked, &block->entry, mark);
 }
 
+static bool is_any(const struct tide_block_entry *)
+{
+    return true;
+}
+
+/* The object of a shared block says nothing: another shard may be what keeps it. */
 static bool is_unshared(const struct tide_block_entry *entry)
 {
     return !tide__block_is_shared(entry);
 }
 
-static enum tide_err keep_live_blocks(struct merge *merge,
-                                      bool (*is_chosen)(const struct tide_block_entry *))
+static enum tide_err keep_own_blocks(struct merge *merge,
+                                     bool (*is_chosen)(const struct tide_block_entry *))
 {
-    const struct catalog *live = &merge->own->live;
+    const struct catalog *live = &merge->own->live, *marked = &merge->own->marked;
     const uint64_t common = common_index(merge);
     enum tide_err err = TIDE_OK;
 
@@ -242,15 +248,6 @@ static enum tide_err keep_live_blocks(struct merge *merge,
     for (size_t i = 0; err == TIDE_OK && i < live->count; i++)
         if (is_chosen(tide__catalog_at(live, i)) && is_downsampled(tide__catalog_at(live, i)))
             err = keep_live(merge, *tide__catalog_at(live, i), common);
-    return err;
-}
-
-/* The object of a shared block says nothing: another shard may be what keeps it. */
-static enum tide_err keep_own_blocks(struct merge *merge)
-{
-    const struct catalog *marked = &merge->own->marked;
-    enum tide_err err = keep_live_blocks(merge, is_unshared);
-
     for (size_t i = 0; err == TIDE_OK && i < marked->count; i++)
         err = keep_marked(merge, marked->list[i]);
     return err;
@@ -303,7 +300,7 @@ enum tide_err tide__merge_as_writer(struct merge *merge)
     enum tide_err err = take_blocks(merge);
 
     if (err == TIDE_OK)
-        err = keep_own_blocks(merge);
+        err = keep_own_blocks(merge, is_unshared);
     return err == TIDE_OK ? place_tombstones(merge) : err;
 }
 
@@ -314,8 +311,6 @@ enum tide_err tide__merge_as_repair(struct merge *merge)
     if (err == TIDE_OK)
         err = take_blocks(merge);
     if (err == TIDE_OK)
-        err = keep_live_blocks(merge, tide__block_is_shared);
-    if (err == TIDE_OK)
-        err = keep_own_blocks(merge);
+        err = keep_own_blocks(merge, is_any);
     return err == TIDE_OK ? place_tombstones(merge) : err;
 }

@@ -304,7 +304,7 @@ static enum tide_err visit(struct history_worker *worker, uint32_t id,
     atomic_store(&shard->seen_verdict, atomic_load(&worker->replicas.version));
     err = step_locked(worker, &shard->writer, &cause);
     if (err != TIDE_ERR_CONFLICT && err != TIDE_ERR_NOT_LEADER)
-        atomic_store(&ingester->comparison_ms[id], TIDE__COMPARED);
+        atomic_store(&ingester->is_compared[id], true);
     if (err == TIDE_OK)
         atomic_store(&shard->writer.published_version, version);
     if (err == TIDE_OK || err == TIDE_ERR_DISK_FULL)
@@ -398,22 +398,6 @@ static void note_if_failing(const struct history_worker *worker, uint32_t id)
         tide_idle_note_busy("shard %u has failed, and will be retried", id);
 }
 
-/* A replica that has followed another leader relies on the comparison which that one has made. */
-static void note_if_followed(struct tide_ingester *ingester, uint32_t id)
-{
-    struct tide_shard *shard = atomic_load(&ingester->comparison_ms[id]) == TIDE__COMPARED
-                                   ? NULL
-                                   : tide__shard_use(ingester, id);
-    struct tide_raft_group_stats stats;
-
-    if (shard == NULL)
-        return;
-    tide_raft_group_stats(shard->group, &stats);
-    if (stats.complete_ms != 0 && !tide__shard_proposes(shard))
-        atomic_store(&ingester->comparison_ms[id], TIDE__COMPARED);
-    tide__shard_release(shard);
-}
-
 /* Visits the shards that are due, or all of them for a sweep. sweep may be NULL. */
 static void visit_shards(struct history_worker *worker, struct sweep *sweep)
 {
@@ -427,7 +411,6 @@ static void visit_shards(struct history_worker *worker, struct sweep *sweep)
         enum writer_role role;
 
         if (!leads(ingester, id)) {
-            note_if_followed(ingester, id);
             if (followers_write && tide__history_holds(ingester, id))
                 follow(worker, id);
             else
@@ -598,11 +581,10 @@ static int64_t turn(void *context)
         worker->take_over = tide__take_over_epoch(ingester);
         atomic_fetch_add(&worker->replicas.version, 1);
     }
+    visit_shards(worker, NULL); /* Reads may wait for this, and a sweep lists the whole store. */
     if (tide_clock_mono_ms() >= atomic_load(&worker->sweep_ms)) {
         atomic_store(&worker->sweep_ms, tide_clock_mono_ms() + tide_knobs.sweep_interval_ms);
         sweep_store(worker);
-    } else {
-        visit_shards(worker, NULL);
     }
     sweep_local_manifests(worker);
     return POLL_MS;

@@ -135,7 +135,7 @@ static void apply_forget(struct tide_shard *shard, const Store__Forget *forget,
     if (!tide__catalog_remove(&state->blocks, tide_proto_slice(forget->name)))
         *outcome = TIDE_ERR_NOT_FOUND;
     else if (forget->begins_incarnation)
-        state->incarnation += state->next_index;
+        state->incarnation += state->next_index * TIDE_SHARDS_MAX + shard->id;
     tide__tombstones_expire(&state->blocks);
     pthread_rwlock_unlock(&state->lock);
     tide__catalog_note_change(shard);

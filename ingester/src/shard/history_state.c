@@ -138,7 +138,7 @@ static enum tide_err edit_locked(struct shard_state *state, uint32_t shard,
             blocks->last = edit->adopted->catalog_index + edit->adopted->catalog_index % 2;
     }
     if (edit->begins_incarnation)
-        state->incarnation += state->next_index;
+        state->incarnation += state->next_index * TIDE_SHARDS_MAX + shard;
     if (edit->purges_archive)
         state->archive.coverage.purged_index = tide__catalog_next_index(blocks);
     (void)tide__catalog_next_index(blocks); /* Other edits that have seen the old index fail. */

@@ -422,6 +422,42 @@ static bool has_unknown_child(const struct shard_state *state, uint32_t shard_co
            epoch >= shard_count;
 }
 
+/* The disks may have gone back to a snapshot. Only the leader's first look at the store shows that,
+ * and begins the replay of what the shard lacks. Returns whether reads still wait for that look. */
+static bool awaits_comparison(struct tide_ingester *ingester, uint32_t shard)
+{
+    int64_t unset_ms = 0;
+
+    if (ingester->has_archive == NULL || atomic_load(&ingester->is_compared[shard]))
+        return false;
+    if (atomic_load(&ingester->comparison_ms) == 0)
+        (void)atomic_compare_exchange_strong(&ingester->comparison_ms, &unset_ms,
+                                             tide_clock_mono_ms() + COMPARISON_WAIT_MS);
+    return tide_clock_mono_ms() < atomic_load(&ingester->comparison_ms) &&
+           ingester->has_archive(ingester);
+}
+
+/* A leader waits for its comparison. A follower does not learn of it, so it returns false for as
+ * long as its leader is new. A term is the time of its election. */
+static bool await_comparison(struct tide_ingester *ingester, uint32_t id,
+                             const struct tide_query_limits *limits)
+{
+    struct tide_shard *shard =
+        awaits_comparison(ingester, id) ? tide__shard_use(ingester, id) : NULL;
+
+    if (shard == NULL)
+        return true;
+    const bool leads = tide__shard_proposes(shard);
+    struct tide_raft_group_stats stats;
+
+    tide_raft_group_stats(shard->group, &stats);
+    tide__shard_release(shard);
+    while (leads && awaits_comparison(ingester, id) &&
+           (limits == NULL || tide_query_check(limits) == TIDE_OK))
+        tide_clock_sleep_ms(COMPARISON_POLL_MS);
+    return leads || tide_clock_wall_ms() - (int64_t)stats.term >= COMPARISON_WAIT_MS;
+}
+
 /* Leaves out the shards that would give wrong answers. One that is attaching lacks its blocks. If a
  * split has given one other keys than the querier expects, some would be missed, or read twice.
  * shard_count is from before the shards were pinned. */
@@ -440,7 +476,9 @@ static enum tide_err drop_unfit(struct tide_pinned *pinned, uint32_t shard_count
                                   ? !has_expected_keys(&pin, tenant_hash, &limits->expected)
                                   : has_unknown_child(pin.state, shard_count);
 
-        if (err != TIDE_OK || (!is_attaching && !is_stale)) {
+        if (err != TIDE_OK ||
+            (!is_attaching && !is_stale &&
+             (pinned->tenant.len == 0 || await_comparison(pinned->ingester, pin.shard, limits)))) {
             pinned->pins[kept++] = pin;
             continue;
         }
@@ -467,26 +505,6 @@ static int by_keys(const void *a, const void *b)
     if (x->keys.first != y->keys.first)
         return x->keys.first < y->keys.first ? -1 : 1;
     return (x->first > y->first) - (x->first < y->first);
-}
-
-/* The disks may have gone back to a snapshot. Only the leader's first look at the store shows that,
- * and begins the replay of what the shard lacks. */
-static void await_comparison(struct tide_ingester *ingester, const struct tide_pinned *pinned)
-{
-    int64_t until_ms = 0;
-
-    for (size_t i = 0; i < pinned->count; i++) {
-        _Atomic int64_t *shared_ms = &ingester->comparison_ms[pinned->pins[i].shard];
-        int64_t unset_ms = 0;
-
-        if (atomic_load(shared_ms) == TIDE__COMPARED)
-            continue;
-        if (until_ms == 0)
-            until_ms = tide_clock_mono_ms() + COMPARISON_WAIT_MS;
-        (void)atomic_compare_exchange_strong(shared_ms, &unset_ms, until_ms);
-        while (atomic_load(&ingester->archives) && tide_clock_mono_ms() < atomic_load(shared_ms))
-            tide_clock_sleep_ms(COMPARISON_POLL_MS);
-    }
 }
 
 /* Returns whether a shard may lack items that a query asks for, until it has replayed them. */
@@ -533,8 +551,6 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
         qsort(out->pins, out->count, sizeof(*out->pins), by_keys);
     if (err != TIDE_OK)
         tide_pinned_release(out);
-    if (select->tenant.len > 0)
-        await_comparison(ingester, out);
     for (size_t i = 0; select->tenant.len > 0 && i < out->count; i++) {
         if (is_incomplete(out->pins[i].state, select))
             tide_query_note_incomplete(limits);

@@ -358,9 +358,6 @@ struct shard_listeners {
     void (*state_retired)(struct tide_ingester *ingester);
 };
 
-/* See tide_ingester.comparison_ms. */
-#define TIDE__COMPARED INT64_MIN
-
 struct tide_ingester {
     /* ---- These are set while the ingester opens, and then stay. ---- */
 
@@ -418,9 +415,12 @@ struct tide_ingester {
     _Atomic uint32_t background_proposals; /* See tide__shard_propose_background(). */
     /* For each shard: it rises with each change that its manifests should get. */
     _Atomic uint32_t history_versions[TIDE_SHARDS_MAX];
-    /* For each shard: until when queries wait for its first comparison with the store, by
-     * tide_clock_mono_ms(). 0: none has come yet. TIDE__COMPARED: they need not. */
-    _Atomic int64_t comparison_ms[TIDE_SHARDS_MAX];
+    /* Returns whether it has a WAL archive. It is set before a shard is opened, and may be NULL. */
+    bool (*has_archive)(struct tide_ingester *ingester);
+    /* For each shard: this node has compared it with the store since the start. */
+    _Atomic bool is_compared[TIDE_SHARDS_MAX];
+    /* Until when reads wait for that, by tide_clock_mono_ms(). 0: none has come yet. */
+    _Atomic int64_t comparison_ms;
     /* When old samples were last applied, by tide_clock_mono_ms(); 0: never. Relaxed: a hint. */
     _Atomic int64_t backfill_ms;
     /* Retention has deleted so many in shards that this node leads. Relaxed: a statistic. */
