@@ -7,6 +7,8 @@
 
 #include <cmocka.h>
 
+#include "blocks/blocks_private.h"
+#include "history/history_private.h"
 #include "support_ingester.h"
 #include "support_memory.h"
 #include "tide/base/clock.h"
@@ -139,6 +141,34 @@ static void test_admission__rules_and_own_metrics_get_new_series_longest(void **
     assert_int_equal(write_at(store, "_tidemark", 1, now_ms), TIDE_OK);
 }
 
+/* Takes a census in each second of a minute at a pressure, and returns the last overhead. */
+static uint64_t overhead_after_a_minute(struct store *store, struct room_facts *facts, unsigned at)
+{
+    struct census census = {};
+
+    facts->memory = memory_at(at);
+    for (int second = 0; second < 60; second++) {
+        facts->now_ms += 1000;
+        census = tide__census_get(store->ingester, facts);
+    }
+    return census.overhead_bytes;
+}
+
+static void test_admission__the_memory_of_a_long_flush_is_no_overhead(void **state)
+{
+    struct store *store = *state;
+    struct room_facts facts = {.now_ms = tide_clock_mono_ms()};
+    Store__Seal seal = STORE__SEAL__INIT;
+    const uint64_t before = overhead_after_a_minute(store, &facts, 76);
+
+    seal.cut_ms = 1;
+    assert_int_equal(tide__history_propose(store->ingester, 0, TIDE__ITEM_SEAL, &seal), TIDE_OK);
+    assert_int_equal(overhead_after_a_minute(store, &facts, 96), before);
+    seal.cut_ms = INT64_MIN;
+    assert_int_equal(tide__history_propose(store->ingester, 0, TIDE__ITEM_SEAL, &seal), TIDE_OK);
+    assert_true(overhead_after_a_minute(store, &facts, 96) > before);
+}
+
 /* Repeats a request while it has to wait for the census, as a sender does. */
 static void send_patiently(struct store *store, const char *name, int n, struct outcome *out)
 {
@@ -255,6 +285,8 @@ int main(void)
         TEST(without_a_job_the_metric_is_the_origin),
         TEST(an_owner_is_the_origin_of_all_its_metrics),
         TEST(under_critical_pressure_a_busy_tenant_waits),
+        cmocka_unit_test_setup_teardown(test_admission__the_memory_of_a_long_flush_is_no_overhead,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_admission__rules_wait_for_senders_once_something_is_refused, setup, teardown),
     };

@@ -27,6 +27,7 @@ struct count {
     uint64_t bulk_bytes; /* Logs and traces give way under pressure. */
     uint64_t visited, visited_bytes, live, live_bytes;
     uint32_t replicas, leaders;
+    bool is_flushing;
     struct set_sizes sizes;
 };
 
@@ -99,6 +100,7 @@ static void add_totals(struct count *count, struct tide_shard *shard)
     struct shard_state *state = tide__shard_state(shard);
 
     count->replicas++;
+    count->is_flushing |= tide__state_summary(state).is_sealed;
     count->leaders += tide__shard_proposes(shard);
     for (enum tide_signal_id id = 0; id < TIDE_SIGNALS; id++) {
         const struct tide_signal *signal = tide__signal(shard->ingester, id);
@@ -161,7 +163,7 @@ static uint64_t low_water_add(struct low_water *low, int64_t period_ms, int64_t 
 
 /* Sets what the process has lately pinned beside its heads. */
 static void observe_overhead(struct census_state *state, const struct room_facts *facts,
-                             uint64_t head_bytes, struct census *census)
+                             uint64_t head_bytes, bool is_flushing, struct census *census)
 {
     const struct tide_memory_decision *memory = &facts->memory;
     /* A limit of address space shows only in the percentage. */
@@ -179,10 +181,15 @@ static void observe_overhead(struct census_state *state, const struct room_facts
         state->overhead = (struct low_water){
             facts->now_ms, bytes,
             memory->pressure < TIDE_PRESSURE_MODERATE ? bytes : state->overhead.bytes};
+    const uint64_t settled_bytes =
+        tide_min_u64(state->overhead.bytes, state->overhead.before_bytes);
+
     state->head_bytes = head_bytes;
     state->measured_ms = facts->now_ms;
+    /* A flush can outlast the periods, and its memory would then refuse series that fit. */
     census->overhead_bytes =
-        low_water_add(&state->overhead, OVERHEAD_PERIOD_MS, facts->now_ms, bytes);
+        low_water_add(&state->overhead, OVERHEAD_PERIOD_MS, facts->now_ms,
+                      is_flushing ? tide_min_u64(bytes, settled_bytes) : bytes);
     census->rise_bytes = tide_excess_u64(
         low_water_add(&state->recent_overhead, RECENT_PERIOD_MS, facts->now_ms, bytes),
         census->overhead_bytes);
@@ -211,7 +218,7 @@ static struct census result_of(struct count *count, struct tide_ingester *ingest
         .sample_bytes = sample_bytes,
         .replicas_per_leader =
             count->leaders == 0 ? 1 : (count->replicas + count->leaders / 2) / count->leaders};
-    observe_overhead(&ingester->blocks->census, facts, head_bytes, &census);
+    observe_overhead(&ingester->blocks->census, facts, head_bytes, count->is_flushing, &census);
     return census;
 }
 
