@@ -722,7 +722,7 @@ TIDE_CHECK_RESULT enum tide_err tide__remove_unreferenced(struct tide_ingester *
                                                           uint32_t shard, const char *name,
                                                           struct tide_diag *diag);
 
-/* ---- legacy/cold_store.c ---- */
+/* ---- legacy_cold_*.c ---- */
 
 /* Does what tide__state_last_manifest() does, with a listing of the shard. That shows if only the
  * key of the store has changed to tiering.store. */

@@ -159,7 +159,7 @@ struct shard_state {
     struct catalog blocks, marked;
     struct uploads uploads;
     struct last_manifest manifest;
-    struct last_manifest cold_manifest; /* See legacy/cold_store.c. */
+    struct last_manifest cold_manifest; /* See legacy_cold_store.c. */
     /* It changes when the log may have lost entries, and with them the ids of manifests. */
     uint64_t incarnation;
     _Atomic bool refuses_writes; /* A handover has begun: see blocks/handover.c. */
@@ -1094,7 +1094,7 @@ TIDE_CHECK_RESULT enum tide_err tide__current_state(struct tide_ingester *ingest
  */
 TIDE_CHECK_RESULT enum tide_err tide__digest(struct shard_state *state, struct tide_hash128 *out);
 
-/* ---- legacy/cold_store.c ---- */
+/* ---- legacy_cold_store.c ---- */
 
 /* Returns the last manifest of a shard in tiering.store. If that is one of its time as a cold
  * store, the next one must also follow hot_id, in its number and its epoch. Under state->lock. */

@@ -1,6 +1,6 @@
 /* What the log of a shard has from the cold store of versions up to 0.4.0: the item Move, and a
  * second last manifest. docs/design/history.md says how that store becomes the only one. */
-#include "../shard_private.h"
+#include "shard_private.h"
 
 #include "tide/signal/block_name.h"
 
