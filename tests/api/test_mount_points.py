@@ -5,7 +5,7 @@ import unittest
 import history
 import tiers
 from tidemark import Tidemark
-from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, await_stored, counts, flush, unmounted, write
+from tiers import ALL, COUNT, OLD_MS, admin, await_stored, counts, flush, unmounted, write
 
 QUIET = "shards: 1\nself_scrape: {interval: 0s}\n"
 

@@ -7,7 +7,6 @@ OWN_DISKS_SECONDS and TEST_SEED set the duration and the seed. Network faults an
 permissions."""
 import random
 import shutil
-import tempfile
 import time
 import unittest
 
