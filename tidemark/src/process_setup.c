@@ -51,9 +51,7 @@ struct tide_ingester_options process_ingester_options(const struct tide_config *
         .disk_free_bytes_min = config->disk_free_bytes_min,
         .bulk[TIDE_SIGNAL_LOGS] = config->logs_share,
         .bulk[TIDE_SIGNAL_TRACES] = config->traces_share,
-        /* A cold store has no WAL archive until the format level allows its migration. */
-        .format_upgrade_delay_ms =
-            config->tiering_store.url != NULL ? 0 : config->format_upgrade_delay_ms,
+        .format_upgrade_delay_ms = config->format_upgrade_delay_ms,
         /* One more for TIDE_TENANT_INTERNAL. */
         .tenants_max = config->tenants_max + 1,
         .future_skew_ms_max = config->future_skew_ms_max,

@@ -4,6 +4,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
+#include "tide/object/migration.h"
 
 #include <stdio.h>
 
@@ -54,6 +55,16 @@ enum tide_err tide__format_open(const struct tide_ingester *ingester, struct for
     return err;
 }
 
+/* A cold store has no WAL archive until the format level allows its migration. */
+static int64_t delay_ms(const struct tide_ingester *ingester, uint32_t level)
+{
+    struct tide_objects *objects = ingester->options.objects;
+
+    return level < TIDE_FORMAT_0_5 && objects != NULL && tide_objects_cold(objects) != NULL
+               ? 0
+               : ingester->options.format_upgrade_delay_ms;
+}
+
 void tide__format_keep(const struct tide_ingester *ingester, struct format_progress *progress)
 {
     struct tide_format_state *format = &progress->state;
@@ -62,7 +73,7 @@ void tide__format_keep(const struct tide_ingester *ingester, struct format_progr
     struct tide_diag diag = {{0}};
 
     if (!tide_format_step(format, tide_format_supported(), now_ms - progress->counted_ms,
-                          ingester->options.format_upgrade_delay_ms))
+                          delay_ms(ingester, format->level)))
         return;
     if (format_write(ingester, format, &diag) != TIDE_OK) {
         *format = before; /* The wait continues until the new level can be saved. */

@@ -17,7 +17,8 @@ static int64_t after_ms(const struct tide_cluster_map *map)
         tide_settings_get(tide_buf_view(&map->settings), TIDE_SLICE("format_upgrade_delay"));
     int64_t ms;
 
-    if (map->has_cold_store) /* It has no WAL archive until the level allows its migration. */
+    /* A cold store has no WAL archive until the level allows its migration. */
+    if (map->has_cold_store && map->format.level < TIDE_FORMAT_0_5)
         return 0;
     return text.len > 0 && tide_duration_parse(text, &ms) ? ms : AFTER_MS_DEFAULT;
 }
