@@ -1,5 +1,6 @@
 """Compares what queries return with the model. Raises Mismatch."""
 import collections
+import datetime
 
 import traces
 
@@ -241,16 +242,20 @@ def alert_of(system):
     return Alert(alerts[0]["activeAt"], alerts[0]["state"] == "firing") if alerts else None
 
 
+def start_of(alert):
+    return datetime.datetime.fromisoformat(alert.active_at)
+
+
 def compare_alert(system, model):
-    """The ruler chooses when an alert begins. Then it stays as it is until its input changes, and only goes from
-    pending to firing."""
+    """The ruler chooses when an alert begins. Then it goes on until its input changes, and only goes from pending to
+    firing. That input is always late, so a repeat may move the start back (docs/design/late-data.md)."""
 
     def attempt():  # Also in a cluster, where a process shows a renamed group only after its ruler has stored a state.
         alert = alert_of(system)
         return bool(alert) == model.is_alerting(), alert
 
     before, alert = model.data.alert, patiently("an alert follows its input", attempt)
-    if before and alert and (alert.active_at != before.active_at or alert.is_firing < before.is_firing):
+    if before and alert and (start_of(alert) > start_of(before) or alert.is_firing < before.is_firing):
         raise Mismatch("an alert goes on", "%s after %s" % (alert, before))
     model.data.alert = alert
 
