@@ -13,11 +13,12 @@
 /* The clocks of the machines are off by no more than this, unless they have a fault. */
 #define CLOCK_ERROR_US (100 * SIM_MS)
 
-static bool has_bucket;
+static bool has_bucket, has_tiering;
 
 void stores_configure(void)
 {
-    const char *section = sim_one_in(3) ? "tiering" : "blocks";
+    has_tiering = sim_one_in(3);
+    const char *section = has_tiering ? "tiering" : "blocks";
 
     has_bucket = true;
     invariants_begin();
@@ -31,6 +32,11 @@ void stores_configure(void)
 bool stores_have_bucket(void)
 {
     return has_bucket;
+}
+
+bool stores_have_tiering(void)
+{
+    return has_tiering;
 }
 
 int64_t stores_recovery_point(const char *command)

@@ -9,6 +9,7 @@
 /* Configures it as blocks.store or as tiering.store, before the cluster is created. */
 void stores_configure(void);
 bool stores_have_bucket(void);
+bool stores_have_tiering(void);
 /* Flushes and compacts, and tells the model that the bucket alone has all that was acknowledged
  * before. */
 void stores_flush(void);

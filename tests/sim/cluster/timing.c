@@ -245,7 +245,8 @@ void timing_bucket_reads(void)
     }
     cluster_await_stable();
     draw_dashboard();
-    if (count_before == 0 || fetched_ranges.count != count_before)
+    /* With tiering, the disks have these blocks before any query. */
+    if ((count_before == 0) != stores_have_tiering() || fetched_ranges.count != count_before)
         sim_fail("the dashboard has fetched %zu ranges, and %zu after a restart", count_before,
                  fetched_ranges.count - count_before);
 }
