@@ -28,8 +28,7 @@
  * none becomes an unreferenced object. */
 #define TIDE__MARKS_MAX (TIDE__MARKS_KEPT_MAX + TIDE__BLOCKS_MAX)
 
-/* The object stores of an installation. These numbers are stored, like those of the next two. */
-/* proto/history.proto explains the states and the reasons. */
+/* These numbers are stored. proto/history.proto explains the states and the reasons. */
 enum mark_state { MARK_NONE, MARK_RESTORABLE, MARK_FINAL, MARK_DELETED };
 enum mark_reason { MARK_COMPACTED, MARK_MOVED, MARK_SPLIT, MARK_RETENTION, MARK_ERASED };
 

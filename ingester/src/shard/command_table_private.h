@@ -5,9 +5,9 @@
  * name          The constant, after TIDE__ITEM_.
  * byte          The first byte of the item. It never changes, and is never used again.
  * message       The message that follows, in proto/store.proto, history.proto or archive.proto.
- * uses_reserve  The log takes it even if the disk is so full that pushes are rejected. Retention,
- *               compaction relieves a full disk, and its blocks are deleted only after
- *               a manifest. The log is cut only after a vacuum. */
+ * uses_reserve  The log takes it even if the disk is so full that pushes are rejected. Retention
+ *               and compaction relieve a full disk, and their blocks are deleted only after a
+ *               manifest. The log is cut only after a vacuum. */
 #ifndef TIDE_INGESTER_SHARD_COMMAND_TABLE_PRIVATE_H
 #define TIDE_INGESTER_SHARD_COMMAND_TABLE_PRIVATE_H
 

@@ -119,8 +119,8 @@ struct tide_tombstone {
     /* Only for logs and traces: unless it is empty, this sorted list (item_ids.h) has the items
      * that are deleted, and there are no matchers or filters. Borrowed. */
     struct tide_slice item_ids;
-    uint64_t
-        deletion; /* All tombstones of one request have this tide_deletion_id(). 0: it has none. */
+    /* All tombstones of one request have this tide_deletion_id(). 0: it has none. */
+    uint64_t deletion;
 };
 
 /* The id of a deletion has its second, above random bits. With 53 bits in all, it stays exact in
