@@ -69,12 +69,15 @@ static enum replicas_verdict judge_replica(struct tide_ingester *ingester,
 enum tide_err tide__replicas_compare(struct tide_ingester *ingester, struct tide_objects *store,
                                      enum replicas_verdict *out, struct tide_diag *diag)
 {
-    struct listed_store listed = {.objects = store};
-    enum tide_err err = tide__writer_candidate_read(ingester, store, &listed.candidate, diag);
+    struct listed_store listed = {0};
+    enum tide_err err = tide_objects_pin(store, &listed.objects, diag);
     int64_t until_ms;
 
     if (err == TIDE_OK)
-        err = tide_manifests_list(store, TIDE_MANIFEST_ALL_SHARDS, &listed.manifests, diag);
+        err = tide__writer_candidate_read(ingester, listed.objects, &listed.candidate, diag);
+    if (err == TIDE_OK)
+        err =
+            tide_manifests_list(listed.objects, TIDE_MANIFEST_ALL_SHARDS, &listed.manifests, diag);
     until_ms = tide_clock_mono_ms() + REPLICAS_WAIT_MS;
     *out = REPLICAS_CURRENT;
     for (uint32_t id = 0; err == TIDE_OK && id < ingester->shard_count; id++) {
@@ -86,6 +89,7 @@ enum tide_err tide__replicas_compare(struct tide_ingester *ingester, struct tide
             break;
     }
     tide_mem_free(listed.manifests.list);
+    tide_objects_unpin(listed.objects);
     return err;
 }
 

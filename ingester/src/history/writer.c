@@ -62,8 +62,8 @@ static const struct tide_manifest_object *newest_of(const struct comparison *com
     return tide_manifests_last(&comparison->manifests);
 }
 
-/* A migration changes the address of the store at any time. The numbers of its manifests must not
- * be compared with those of another one, or be written there. */
+/* A migration changes the address of the store at any time. A step then ends, because the store
+ * that it has pinned is no longer the one that counts. */
 static enum tide_err check_same_store(const struct comparison *comparison)
 {
     struct tide_objects *objects = comparison->writer->ingester->options.objects;
@@ -769,9 +769,10 @@ static enum tide_err step_as_writer(struct comparison *comparison, const struct 
 
 static struct comparison comparison_of(struct manifest_writer *writer, struct tide_diag *diag)
 {
+    const uint64_t generation = tide_objects_generation(writer->ingester->options.objects);
+
     return (struct comparison){.writer = writer,
-                               .generation =
-                                   tide_objects_generation(writer->ingester->options.objects),
+                               .generation = generation,
                                .store = tide__manifest_store(writer->ingester),
                                .is_replicated = tide__store_is_replicated(writer->ingester),
                                .diag = diag};
@@ -781,8 +782,13 @@ enum tide_err tide__writer_step(struct manifest_writer *writer, const struct wri
                                 struct tide_diag *diag)
 {
     struct comparison comparison = comparison_of(writer, diag);
-    enum tide_err err = comparison.store == NULL ? TIDE_ERR_CONFLICT : compare(&comparison, step);
+    /* A manifest that lands in another store than it was numbered for fences the shard there. */
+    enum tide_err err = comparison.store == NULL
+                            ? TIDE_ERR_CONFLICT
+                            : tide_objects_pin(comparison.store, &comparison.store, diag);
 
+    if (err == TIDE_OK)
+        err = compare(&comparison, step);
     if (err == TIDE_OK && tide__stores_are_read_only(writer->ingester))
         err = step_as_reader(&comparison);
     else if (err == TIDE_OK && comparison.is_replicated)
@@ -791,6 +797,7 @@ enum tide_err tide__writer_step(struct manifest_writer *writer, const struct wri
         err = step_as_writer(&comparison, step);
     tide__state_unref(comparison.state);
     tide_mem_free(comparison.manifests.list);
+    tide_objects_unpin(comparison.store);
     /* A migration has begun during the step. The peer store, for one, refuses manifests. */
     if (err == TIDE_ERR_INVALID && check_same_store(&comparison) != TIDE_OK)
         return TIDE_ERR_CONFLICT;

@@ -28,6 +28,7 @@ struct lazy {
     struct tide_arena *strings;
     struct tide_objects_options options; /* url is NULL if there is no address. */
     struct tide_objects *cluster;        /* Borrowed; NULL: none yet. */
+    struct tide_objects *pinned;         /* Borrowed. Only a pin has it, and opens nothing. */
     struct opened *opened;               /* Newest first. */
     bool is_open;                        /* The newest one belongs to the current options. */
     bool canceled;
@@ -68,15 +69,14 @@ static enum tide_err open_locked(struct lazy *lazy)
     return TIDE_OK;
 }
 
-/* Gets the actual store, and opens it if necessary. It stays valid as long as the lazy store. */
-static enum tide_err use(struct tide_objects *objects, struct tide_objects **out,
-                         struct tide_diag *diag)
+static enum tide_err use_locked(struct lazy *lazy, struct tide_objects **out,
+                                struct tide_diag *diag)
 {
-    struct lazy *lazy = lazy_of(objects);
     enum tide_err err = TIDE_OK;
 
-    pthread_mutex_lock(&lazy->lock);
-    if (lazy->canceled) {
+    if (lazy->pinned != NULL) {
+        *out = lazy->pinned;
+    } else if (lazy->canceled) {
         err = TIDE_ERR_CANCELED;
     } else if (lazy->options.url == NULL) {
         err = tide_diag_err(diag, TIDE_ERR_IO, "no object store is configured (blocks.store)");
@@ -94,10 +94,22 @@ static enum tide_err use(struct tide_objects *objects, struct tide_objects **out
             tide_diag_set(diag, "cannot open the object store: %s",
                           lazy->why.text[0] != '\0' ? lazy->why.text : tide_err_text(err));
     }
-    pthread_mutex_unlock(&lazy->lock);
     /* Opening does not contact the server, so any failure is an error in the configuration that an
      * operator has to correct. */
     return err == TIDE_OK || err == TIDE_ERR_CANCELED ? err : TIDE_ERR_IO;
+}
+
+/* Gets the actual store, and opens it if necessary. It stays valid as long as the lazy store. */
+static enum tide_err use(struct tide_objects *objects, struct tide_objects **out,
+                         struct tide_diag *diag)
+{
+    struct lazy *lazy = lazy_of(objects);
+    enum tide_err err;
+
+    pthread_mutex_lock(&lazy->lock);
+    err = use_locked(lazy, out, diag);
+    pthread_mutex_unlock(&lazy->lock);
+    return err;
 }
 
 /* Does the same for a call that changes the store. */
@@ -320,6 +332,38 @@ enum tide_err tide_objects_lazy_set(struct tide_objects *objects,
     pthread_mutex_unlock(&lazy->lock);
     tide_arena_free(before);
     return TIDE_OK;
+}
+
+enum tide_err tide_objects_pin(struct tide_objects *objects, struct tide_objects **out,
+                               struct tide_diag *diag)
+{
+    struct lazy *lazy = lazy_of(objects);
+    struct tide_objects *pin;
+    enum tide_err err;
+
+    if (objects->kind != &lazy_kind) {
+        *out = objects;
+        return TIDE_OK;
+    }
+    err = tide_objects_lazy(&pin);
+    if (err != TIDE_OK)
+        return err;
+    pthread_mutex_lock(&lazy->lock);
+    err = use_locked(lazy, &lazy_of(pin)->pinned, diag);
+    if (err == TIDE_OK)
+        err = tide_objects_lazy_set(pin, &lazy->options);
+    pthread_mutex_unlock(&lazy->lock);
+    if (err == TIDE_OK)
+        *out = pin;
+    else
+        lazy_close(pin);
+    return err;
+}
+
+void tide_objects_unpin(struct tide_objects *objects)
+{
+    if (objects != NULL && objects->kind == &lazy_kind && lazy_of(objects)->pinned != NULL)
+        lazy_close(objects);
 }
 
 void tide_objects_lazy_set_peerstore(struct tide_objects *objects, struct tide_objects *cluster)

@@ -93,6 +93,25 @@ static size_t listed(void)
     return objects;
 }
 
+static void test_migration__a_pin_keeps_its_address(void **)
+{
+    struct tide_objects *pin;
+    char pinned_folder[TIDE_OBJECT_PATH_BYTES];
+
+    assert_int_equal(tide_objects_pin(tide_objects_current(migration), &pin, NULL), TIDE_ERR_IO);
+    set(before, NULL, 0);
+    assert_int_equal(tide_objects_pin(tide_objects_current(migration), &pin, NULL), TIDE_OK);
+    set(after, before, 7);
+    assert_int_equal(tide_file_save(temp, TIDE_SLICE("x"), NULL), TIDE_OK);
+    assert_int_equal(tide_objects_put(pin, "a/1", temp, NULL), TIDE_OK);
+    assert_true(tide_objects_folder(pin, pinned_folder));
+    assert_string_equal(pinned_folder, before);
+    tide_objects_unpin(pin);
+    assert_int_equal(listed(), 0);
+    set(before, NULL, 0);
+    assert_int_equal(listed(), 1);
+}
+
 static void test_migration__has_what_either_store_has(void **state)
 {
     uint64_t store_id = 0;
@@ -194,6 +213,7 @@ static void test_migration__finds_an_object_while_its_stores_change_places(void 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_migration__a_pin_keeps_its_address, setup, teardown),
         cmocka_unit_test_setup_teardown(test_migration__has_what_either_store_has, setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_migration__an_unavailable_store_hides_no_object_of_the_other, setup, teardown),

@@ -63,6 +63,13 @@ void tide_objects_migration_set_peerstore(struct tide_objects *objects,
 /* Returns the current store of a migrating store, and any other store itself. It lives as long as
  * objects. */
 struct tide_objects *tide_objects_current(struct tide_objects *objects);
+/* Gets a store that keeps the present address and options of a lazy one, for calls that must all go
+ * to the same place. Any other store is its own pin. Unpin it before objects is closed. Errors:
+ * TIDE_ERR_NO_MEMORY; those of a store that cannot be opened. */
+TIDE_CHECK_RESULT enum tide_err tide_objects_pin(struct tide_objects *objects,
+                                                 struct tide_objects **out, struct tide_diag *diag);
+/* Does nothing for NULL, and for a store that is no pin. */
+void tide_objects_unpin(struct tide_objects *objects);
 /* Returns the previous store of a migrating store and sets *store_id; NULL if there is none, and
  * for any other store. It lives as long as objects. */
 struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_t *store_id);
