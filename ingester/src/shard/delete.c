@@ -171,6 +171,30 @@ static enum tide_err propose_step(void *shard, const struct tide_deletion *step)
     return tide__shard_propose_wait(shard, &item, NULL);
 }
 
+static size_t regex_count(const struct tide_tombstone *t)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < t->matcher_count; i++)
+        count += t->matchers[i].kind == TIDE_MATCH_REGEX;
+    for (size_t i = 0; i < t->line_filter_count; i++)
+        count += t->line_filters[i].regex != NULL;
+    return count;
+}
+
+/* Each regular expression keeps an automaton for as long as its tombstone stays. */
+static bool has_room_for_regexes(const struct catalog *blocks, const struct tide_tombstone *t)
+{
+    size_t count = regex_count(t);
+
+    if (count == 0)
+        return true;
+    for (size_t i = 0; i < blocks->tombstone_count; i++)
+        if (tide_slice_eq(blocks->tombstones[i]->tombstone.tenant, t->tenant))
+            count += regex_count(&blocks->tombstones[i]->tombstone);
+    return count <= TIDE__TOMBSTONES_TENANT_MAX;
+}
+
 /* Returns whether the catalog has room for the tombstone. If not, nothing should be deleted in
  * memory either. */
 static bool has_room(struct shard_state *state, const struct tide_tombstone *t)
@@ -178,7 +202,8 @@ static bool has_room(struct shard_state *state, const struct tide_tombstone *t)
     bool has;
 
     pthread_rwlock_rdlock(&state->lock);
-    has = !is_needed(&state->blocks, t) || tide__tombstones_accept(&state->blocks, t->tenant, 1);
+    has = !is_needed(&state->blocks, t) || (tide__tombstones_accept(&state->blocks, t->tenant, 1) &&
+                                            has_room_for_regexes(&state->blocks, t));
     pthread_rwlock_unlock(&state->lock);
     return has;
 }

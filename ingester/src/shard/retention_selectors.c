@@ -93,10 +93,11 @@ static enum tide_err entry_copy(struct tide_arena *arena,
         tide_matchers_to_messages(from->matchers, from->matcher_count, arena);
     struct selector_rule entry = {
         .signal = from->signal, .matcher_count = from->matcher_count, .time_ms = from->time_ms};
-    enum tide_err err = messages == NULL
-                            ? TIDE_ERR_NO_MEMORY
-                            : tide_matchers_from_messages(messages, from->matcher_count, arena,
-                                                          &entry.matchers, NULL);
+    enum tide_err err =
+        messages == NULL
+            ? TIDE_ERR_NO_MEMORY
+            : tide_matchers_from_messages(messages, from->matcher_count, tide_matcher_restore,
+                                          arena, &entry.matchers, NULL);
 
     if (err != TIDE_OK)
         return err;

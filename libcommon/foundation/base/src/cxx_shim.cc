@@ -43,23 +43,25 @@ static const RE2 *cast(const void *re2)
     return static_cast<const RE2 *>(re2);
 }
 
-tide__re2_result tide__re2_new(const char *pattern, size_t len, void **out, char *error)
+tide__re2_result tide__re2_new(const char *pattern, size_t len, bool is_lean, void **out,
+                               char *error)
 {
     try {
         const MayFail here;
         const auto bytes = static_cast<int64_t>(len);
+        const int64_t usual =
+            std::max(bytes * TIDE__RE2_BYTES_EACH,
+                     std::clamp<int64_t>(bytes * TIDE__RE2_BYTES_AUTOMATON, TIDE__RE2_BYTES_MIN,
+                                         TIDE__RE2_BYTES_LARGE));
+        const int64_t most = std::max<int64_t>(usual, TIDE__RE2_BYTES_LARGE);
         RE2::Options options;
 
         options.set_log_errors(false);
         options.set_dot_nl(true);
-        options.set_max_mem(
-            std::max(bytes * TIDE__RE2_BYTES_EACH,
-                     std::clamp<int64_t>(bytes * TIDE__RE2_BYTES_AUTOMATON, TIDE__RE2_BYTES_MIN,
-                                         TIDE__RE2_BYTES_LARGE)));
+        options.set_max_mem(is_lean ? usual / TIDE__RE2_LEAN_PART : usual);
         auto re2 = std::make_unique<RE2>(re2::StringPiece(pattern, len), options);
-        if (re2->error_code() == RE2::ErrorPatternTooLarge &&
-            options.max_mem() < TIDE__RE2_BYTES_LARGE) {
-            options.set_max_mem(TIDE__RE2_BYTES_LARGE);
+        while (re2->error_code() == RE2::ErrorPatternTooLarge && options.max_mem() < most) {
+            options.set_max_mem(is_lean ? std::min(2 * options.max_mem(), most) : most);
             re2 = std::make_unique<RE2>(re2::StringPiece(pattern, len), options);
         }
         if (!re2->ok()) {

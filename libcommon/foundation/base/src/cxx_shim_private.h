@@ -23,6 +23,8 @@ void tide__cxx_nofail(void);
 #define TIDE__RE2_BYTES_AUTOMATON 2048
 #define TIDE__RE2_BYTES_LARGE (8 << 20)
 #define TIDE__RE2_BYTES_EACH 64
+/* A lean pattern gets this part of that, if it can be compiled with it. */
+#define TIDE__RE2_LEAN_PART 16
 /* RE2 reports at most this many bytes of each bound. */
 #define TIDE__RE2_RANGE_BYTES_MAX 32
 #define TIDE__RE2_ERROR_BYTES 256
@@ -37,7 +39,7 @@ struct tide__re2_text {
 };
 
 /* Compiles a pattern. On TIDE__RE2_BAD_PATTERN, error holds the reason, NUL-terminated. */
-enum tide__re2_result tide__re2_new(const char *pattern, size_t len, void **out,
+enum tide__re2_result tide__re2_new(const char *pattern, size_t len, bool is_lean, void **out,
                                     char error[TIDE__RE2_ERROR_BYTES]);
 void tide__re2_free(void *re2);
 int tide__re2_instructions(const void *re2);

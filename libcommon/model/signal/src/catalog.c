@@ -105,8 +105,8 @@ Store__Matcher **tide_matchers_to_messages(const struct tide_matcher *matchers, 
 }
 
 enum tide_err tide_matchers_from_messages(Store__Matcher *const *messages, size_t count,
-                                          struct tide_arena *arena, const struct tide_matcher **out,
-                                          struct tide_diag *diag)
+                                          typeof(tide_matcher_init) *init, struct tide_arena *arena,
+                                          const struct tide_matcher **out, struct tide_diag *diag)
 {
     struct tide_matcher *matchers = tide_arena_new_array(arena, count, sizeof(*matchers));
     enum tide_err err = matchers == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
@@ -116,9 +116,8 @@ enum tide_err tide_matchers_from_messages(Store__Matcher *const *messages, size_
 
         err = (unsigned)m->op > TIDE_MATCH_NRE
                   ? TIDE_ERR_CORRUPT
-                  : tide_matcher_restore(&matchers[i], (enum tide_match_op)m->op,
-                                         tide_proto_slice(m->name), tide_proto_slice(m->value),
-                                         arena, diag);
+                  : init(&matchers[i], (enum tide_match_op)m->op, tide_proto_slice(m->name),
+                         tide_proto_slice(m->value), arena, diag);
         if (err != TIDE_OK)
             tide_matchers_release(matchers, i);
     }
@@ -246,11 +245,12 @@ enum tide_err tide_tombstone_from_message(const Store__Tombstone *message, struc
         .matcher_count = message->n_matchers,
         .deletion = message->deletion,
     };
-    enum tide_err err = message->signal >= TIDE_SIGNALS ? TIDE_ERR_CORRUPT
-                        : t.tenant.len != message->tenant.len
-                            ? TIDE_ERR_NO_MEMORY
-                            : tide_matchers_from_messages(message->matchers, message->n_matchers,
-                                                          arena, &t.matchers, NULL);
+    enum tide_err err =
+        message->signal >= TIDE_SIGNALS ? TIDE_ERR_CORRUPT
+        : t.tenant.len != message->tenant.len
+            ? TIDE_ERR_NO_MEMORY
+            : tide_matchers_from_messages(message->matchers, message->n_matchers,
+                                          tide_matcher_restore, arena, &t.matchers, NULL);
 
     if (err == TIDE_OK) {
         err = t.step_ms < 0 ? TIDE_ERR_CORRUPT : line_filters_from_message(message, arena, &t);

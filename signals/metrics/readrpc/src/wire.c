@@ -54,7 +54,8 @@ enum tide_err tide__query_read(struct tide_slice bytes, struct tide_arena *arena
                              (unsigned)query->kind);
     if (query->n_matchers > MATCHERS_MAX)
         return TIDE_ERR_CORRUPT;
-    err = tide_matchers_from_messages(query->matchers, query->n_matchers, arena, &matchers, diag);
+    err = tide_matchers_from_messages(query->matchers, query->n_matchers, tide_matcher_init, arena,
+                                      &matchers, diag);
     if (err != TIDE_OK)
         return err;
     *out = (struct tide_source_request){

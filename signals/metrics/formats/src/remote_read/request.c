@@ -80,8 +80,8 @@ enum tide_err tide_remote_read_request_parse(struct tide_slice body, struct tide
         q->end_ms = within(query->end_ms);
         err = check_matchers(query, diag);
         if (err == TIDE_OK)
-            err = tide_matchers_from_messages(query->matchers, query->n_matchers, arena,
-                                              &q->matchers, diag);
+            err = tide_matchers_from_messages(query->matchers, query->n_matchers, tide_matcher_init,
+                                              arena, &q->matchers, diag);
         if (err == TIDE_OK) {
             q->matcher_count = query->n_matchers;
             out->query_count++;

@@ -13,7 +13,8 @@
 struct tide_regex;
 
 /* Compiles a pattern, which it copies. Accepts Go's `(?<name>…)` and refuses `\C`, as Go does.
- * On the thread of a query, it reserves the 1 to 8 MiB that its automaton can take.
+ * On the thread of a query, it reserves the 1 to 8 MiB that its automaton can take. Other automata
+ * get a sixteenth of that once they could take 32 MiB together.
  * Errors: TIDE_ERR_INVALID, with RE2's reason in diag; TIDE_ERR_NO_MEMORY. Threads: any number may
  * use a compiled pattern at once. */
 TIDE_CHECK_RESULT enum tide_err tide_regex_new(struct tide_slice pattern, struct tide_regex **out,

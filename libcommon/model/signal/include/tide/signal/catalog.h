@@ -179,12 +179,13 @@ tide_block_entry_from_message(const struct Store__BlockEntry *message,
  * NULL if there is no memory. */
 struct Store__Matcher **tide_matchers_to_messages(const struct tide_matcher *matchers, size_t count,
                                                   struct tide_arena *arena);
-/* Compiles `count` matchers into `arena`. Call tide_matchers_release() before you free the arena.
+/* Compiles `count` matchers into `arena`: with tide_matcher_init() for a request, and with
+ * tide_matcher_restore() for stored ones. Call tide_matchers_release() before you free the arena.
  * Errors: also TIDE_ERR_INVALID with a message in diag if a pattern is invalid. */
-TIDE_CHECK_RESULT enum tide_err tide_matchers_from_messages(struct Store__Matcher *const *messages,
-                                                            size_t count, struct tide_arena *arena,
-                                                            const struct tide_matcher **out,
-                                                            struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err
+tide_matchers_from_messages(struct Store__Matcher *const *messages, size_t count,
+                            typeof(tide_matcher_init) *init, struct tide_arena *arena,
+                            const struct tide_matcher **out, struct tide_diag *diag);
 /* Returns a message that borrows from the tombstone, allocated in `arena`. Returns NULL if there is
  * no memory. */
 struct Store__Tombstone *tide_tombstone_to_message(const struct tide_tombstone *tombstone,
