@@ -203,7 +203,8 @@ static void respond(struct write_request *request, int status, const char *text)
                                    : &requests_failed,
                     1);
     tide_metric_add(&samples_ok, (int64_t)written);
-    tide_metric_add(&samples_refused, (int64_t)request->outcome.samples_refused);
+    tide_metric_add(&samples_refused,
+                    (int64_t)(outcome->samples_refused - outcome->samples_retried));
     tide_metric_add(&samples_dropped, (int64_t)(sent.relabeled + outcome->samples_superseded));
     tide_metric_observe(&latency, (double)(tide_clock_mono_ns() - request->base.started_ns) / 1e9);
     charge(request, stored, status);
@@ -582,7 +583,7 @@ static bool has_no_room(enum tide_err why)
 static void count_refused(struct write_request *request, const struct tide__staged_push *push,
                           const struct tide_push_result *result)
 {
-    uint32_t refused = 0, histograms_refused = 0, over_limit = 0, written;
+    uint32_t refused = 0, retried = 0, histograms_refused = 0, over_limit = 0, written;
 
     for (uint32_t i = 0; i < result->reject_count; i++) {
         const struct tide_push_reject *reject = &result->rejects[i];
@@ -599,7 +600,7 @@ static void count_refused(struct write_request *request, const struct tide__stag
         histograms_refused += reject->index >= push->sample_count;
         request->has_conflict |= reject->why == TIDE_ERR_DUPLICATE_TIMESTAMP;
         if (reject->why == TIDE_ERR_NOT_FOUND || is_retried(reject->why))
-            request->outcome.samples_unavailable++;
+            retried++;
         else
             request->outcome.client_errors.rejected[tide__client_error_of(reject->why)]++;
         if (reject->why == TIDE_ERR_NOT_FOUND) {
@@ -624,6 +625,8 @@ static void count_refused(struct write_request *request, const struct tide__stag
     request->outcome.samples_duplicate +=
         result->duplicate_count < written ? result->duplicate_count : written;
     request->outcome.samples_refused += refused;
+    request->outcome.samples_retried += retried;
+    request->outcome.samples_unavailable += retried;
     request->outcome.samples_written += push->sample_count - (refused - histograms_refused);
     request->outcome.histograms_written += push->histogram_count - histograms_refused;
     request->outcome.exemplars_written += push->exemplar_count - result->exemplar_reject_count;

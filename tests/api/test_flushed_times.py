@@ -8,12 +8,13 @@ import time
 import unittest
 
 import backups
+from cluster import Cluster
 from object_store import KEYS, Proxy, Server, say
 from tidemark import Tidemark, histogram, v1_series
 from waiting import wait_until
 
 NOW = int(time.time())
-OLD = NOW - 10 * 86400
+OLD = NOW - 14 * 86400 - 3600  # No compaction joins it with the present, on any date.
 LOOKUPS = "tide_ingester_block_lookups_total"
 
 
@@ -89,6 +90,29 @@ class Values(Case):
         self.assertEqual(self.tide.metrics().get(LOOKUPS, 0), 0)
         self.write([(NOW - 100, 1)])
         self.assertEqual(self.tide.metrics()[LOOKUPS], 1)
+
+    def test_a_few_series_of_a_large_metric_are_found_by_their_labels(self):
+        self.start()
+        labels = [{"id": f"{n:0500}", **more} for n in range(2000) for more in ({}, {"more": "x"})]
+        body = b"".join(v1_series({"__name__": "m", **one}, [(OLD * 1000, float(n))]) for n, one in enumerate(labels))
+        self.assertEqual(self.tide.write(body).status, 204)
+        self.flush()
+        for n in 0, 1, 1234, 3999:
+            self.write([(OLD, n)], **labels[n])
+            self.write([(OLD, n + 1)], 400, **labels[n])
+        self.write([(OLD, 1)], id=labels[0]["id"], more="y")
+        self.write([(OLD, 1)], more="x")
+        self.assertEqual(self.tide.query("count(m)", OLD)[0]["value"][1], "4002")
+
+    def test_a_backlog_behind_the_first_flush_of_a_leader_looks_into_no_block(self):
+        with Cluster(ingesters=0, distributors=0, queriers=0, all_roles=1, shards=1, replication=1) as cluster:
+            (self.tide,) = cluster.nodes.values()
+            self.write([(NOW - 100, 1)])
+            self.write([(NOW, 1)], name="on_time")
+            self.flush()
+            self.write([(NOW - 50, 2)])
+            self.assertEqual(self.tide.metrics().get(LOOKUPS, 0), 0)
+            self.write([(NOW - 100, 3)], 400)
 
     def test_the_time_of_a_lost_block_can_be_written_again(self):
         self.start()

@@ -93,6 +93,8 @@ def write_url(tide):
 def start_prometheus(stack, tide, targets):
     sender = real_pairs.sending_prometheus(scrape_config(stack, targets), write_url(tide), None)
     del sender.env["GOMAXPROCS"]
+    # By default it grows to nine tenths of the machine, which the store and the exporter share.
+    sender.words += ("--auto-gomemlimit.ratio=0.55",)
     stack.enter_context(sender)
 
 

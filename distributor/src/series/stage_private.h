@@ -98,8 +98,9 @@ struct tide__write_outcome {
     uint64_t histograms_written;
     uint64_t exemplars_written;
     uint64_t samples_refused;
-    uint64_t points_refused;      /* OTLP: data points that were rejected at least in part. */
-    uint64_t series_refused;      /* Series with bad labels or a histogram that cannot be stored. */
+    uint64_t samples_retried; /* Those of the refused ones that their sender is asked to repeat. */
+    uint64_t points_refused;  /* OTLP: data points that were rejected at least in part. */
+    uint64_t series_refused;  /* Series with bad labels or a histogram that cannot be stored. */
     uint64_t samples_duplicate;   /* Those of the written ones that their shard had already. */
     uint64_t samples_unavailable; /* See tide__sent. */
     uint64_t samples_superseded;  /* A later sample of the request has replaced them. */

@@ -187,9 +187,10 @@ static enum tide_err check_blocks(Store__BlockEntry *const *blocks, size_t count
     return err;
 }
 
-static enum tide_err commit_head(const struct shard_state *state, const Store__Publish *publish,
+static enum tide_err commit_head(const struct tide_shard *shard, const Store__Publish *publish,
                                  int64_t flushed_before_ms, const struct head *head)
 {
+    const struct shard_state *state = shard->state;
     struct tide_flush_commit commit = {.cut_ms = state->seal.cut_ms,
                                        .now_ms = state->time.now_ms,
                                        .evicts = publish->evicts,
@@ -197,7 +198,8 @@ static enum tide_err commit_head(const struct shard_state *state, const Store__P
                                        .active_since_ms = publish->active_since_ms,
                                        .live_since_ms = publish->live_since_ms,
                                        .is_compared = publish->is_compared,
-                                       .flushed_before_ms = flushed_before_ms};
+                                       .flushed_before_ms = flushed_before_ms,
+                                       .surprises = atomic_load(&shard->surprises)};
 
     if (head == NULL || head->signal->id != state->seal.signal)
         return TIDE_OK;
@@ -205,21 +207,22 @@ static enum tide_err commit_head(const struct shard_state *state, const Store__P
     return head->signal->flushes->flush_commit(head->data, &commit);
 }
 
-static enum tide_err commit_heads(struct shard_state *state, const Store__Publish *publish,
+static enum tide_err commit_heads(const struct tide_shard *shard, const Store__Publish *publish,
                                   int64_t flushed_before_ms)
 {
+    struct shard_state *state = shard->state;
     enum tide_err err = TIDE_OK;
 
     if (publish->is_partial) {
         for (size_t i = 0; err == TIDE_OK && i < publish->n_tenants; i++)
-            err = commit_head(state, publish, flushed_before_ms,
+            err = commit_head(shard, publish, flushed_before_ms,
                               tide__state_head_find(state, state->seal.signal,
                                                     tide_proto_slice(publish->tenants[i])));
         return err;
     }
     TIDE__EACH_HEAD (head, state)
         if (err == TIDE_OK)
-            err = commit_head(state, publish, flushed_before_ms, head);
+            err = commit_head(shard, publish, flushed_before_ms, head);
     return err;
 }
 
@@ -272,7 +275,7 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
         shard->ingester->listeners.evicting != NULL)
         shard->ingester->listeners.evicting(shard->ingester);
     if (err == TIDE_OK)
-        err = commit_heads(state, publish, flushed_before_ms);
+        err = commit_heads(shard, publish, flushed_before_ms);
     TIDE_ASSERT(state->seal.cut_ms != INT64_MIN);
     unseal(state);
     if (err == TIDE_OK && state->has_vacuums)

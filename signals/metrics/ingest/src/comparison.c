@@ -21,7 +21,7 @@
 
 /* ---- Series that need no look ---- */
 
-void tide__known_series_note(struct tenant *tenant, int64_t flushed_before_ms)
+void tide__known_series_note(struct tenant *tenant, const struct tide_flush_commit *commit)
 {
     struct known_series *known = &tenant->known;
     const uint32_t ref_end = tide_head_ref_count(tenant->head);
@@ -30,9 +30,11 @@ void tide__known_series_note(struct tenant *tenant, int64_t flushed_before_ms)
     pthread_mutex_lock(&known->lock);
     if (tenant->deferred != NULL) { /* A late sample stays as the newest one of its series. */
         known->ref_end = 0;
-    } else if (known->ref_end == 0 || now_ms - known->noted_ms >= KNOWN_SERIES_MS) {
+    } else if (known->ref_end == 0 || known->surprises != commit->surprises ||
+               now_ms - known->noted_ms >= KNOWN_SERIES_MS) {
         known->ref_end = ref_end;
-        known->since_ms = flushed_before_ms;
+        known->since_ms = commit->flushed_before_ms;
+        known->surprises = commit->surprises;
         known->noted_ms = now_ms;
     }
     pthread_mutex_unlock(&known->lock);
@@ -312,7 +314,7 @@ static enum tide_err lookup_of(const struct comparing *c, struct run *run, struc
     }
     *out = (struct tide__lookup){
         .series = {tide_labels_get(series.labels, TIDE_SLICE(TIDE_LABEL_METRIC)),
-                   tide_identity_key(series.identity)},
+                   tide_identity_key(series.identity), series.labels},
         .identity = series.identity,
         .min_ms = run->min_ms - margin_ms,
         .max_ms = run->max_ms + margin_ms,
@@ -431,10 +433,8 @@ static enum tide_err prepare(struct comparing *c)
         return TIDE_ERR_NO_MEMORY;
     if (c->tenant != NULL) {
         pthread_mutex_lock(&c->tenant->known.lock);
-        if (c->tenant->known.surprises != c->request->surprises)
-            c->tenant->known.ref_end = 0;
-        c->tenant->known.surprises = c->request->surprises;
-        c->known_ref_end = c->tenant->known.ref_end;
+        if (c->tenant->known.surprises == c->request->surprises)
+            c->known_ref_end = c->tenant->known.ref_end;
         c->known_since_ms = c->tenant->known.since_ms;
         pthread_mutex_unlock(&c->tenant->known.lock);
     }

@@ -115,7 +115,7 @@ struct known_series {
     pthread_mutex_t lock; /* No other lock is taken under it. */
     uint32_t ref_end;     /* The series with a lower reference have been in the head... */
     int64_t since_ms;     /* ...since before any of their samples from this time on was flushed. */
-    uint32_t surprises;   /* Those of the last comparison. */
+    uint32_t surprises;   /* Those of the shard. After another one, none of this holds. */
     int64_t noted_ms;     /* When these were set, by tide_clock_mono_ms(). */
 };
 
@@ -319,7 +319,7 @@ TIDE_CHECK_RESULT enum tide_err tide__ha_append(struct applier *applier, struct 
 
 extern const struct tide_comparison_ops tide__comparison_ops;
 /* Updates tenant->known at the end of a flush. */
-void tide__known_series_note(struct tenant *tenant, int64_t flushed_before_ms);
+void tide__known_series_note(struct tenant *tenant, const struct tide_flush_commit *commit);
 
 /* ---- tenant_exemplars.c ---- */
 

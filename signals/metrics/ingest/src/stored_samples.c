@@ -43,7 +43,7 @@ static enum tide_err read_series(const struct tide__lookups *lookups, struct tid
         return err;
     identity = tide_labels_identity(lookups->tenant, labels, lookups->identity_seed);
     series = (struct tide_wanted_series){tide_labels_get(labels, TIDE_SLICE(TIDE_LABEL_METRIC)),
-                                         tide_identity_key(identity)};
+                                         tide_identity_key(identity), labels};
     TIDE_SEARCH(low, high, mid, compare_series(lookups->list[mid].series, series) < 0);
     for (; err == TIDE_OK && low < lookups->count && lookups->list[low].series.key == series.key;
          low++) {

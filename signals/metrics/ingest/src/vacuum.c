@@ -395,7 +395,7 @@ enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *com
     enum tide_err err;
 
     TIDE_ASSERT(commit->vacuums);
-    tide__known_series_note(tenant, commit->flushed_before_ms);
+    tide__known_series_note(tenant, commit);
     if (commit->evicts || commit->live_since_ms != 0)
         tide__evicted_count_flush(tenant);
     /* Readers that have selected series before may lack the new blocks, and must begin again. */

@@ -141,6 +141,7 @@ struct tide_flush_commit {
      * flushed. */
     bool is_compared;
     int64_t flushed_before_ms; /* The earlier blocks of the shard have no item from this time on. */
+    uint32_t surprises;        /* As in tide_comparison. It differs between replicas. */
     const struct tide_shard_limits *limits; /* The tenant's limits on series. */
 };
 

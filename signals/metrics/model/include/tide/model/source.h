@@ -172,10 +172,11 @@ TIDE_CHECK_RESULT static inline enum tide_err tide_series_label_values(struct ti
     return TIDE_OK;
 }
 
-/* A series that is looked up. A few others may have the same two fields. */
+/* A series that is looked up. A few others with the same metric and key may be found, too. */
 struct tide_wanted_series {
     struct tide_slice metric;
     uint32_t key; /* The top 32 bits of its identity. */
+    struct tide_labels labels;
 };
 
 struct tide_select {
