@@ -1,11 +1,15 @@
 """An undelete brings back all that a deletion has taken, flushed or not: docs/how-to/undeleting.md."""
 
+import contextlib
+import pathlib
 import tempfile
 import unittest
 import urllib.parse
 
 import logs
 import tiers
+import traces
+from clocks import PASSED_TIME, Clock
 from history import TENANT, command, take_over
 from tidemark import Tidemark, v1_series
 from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, counts, flush, write
@@ -18,8 +22,8 @@ class Undelete(unittest.TestCase):
         self.store = self.enterContext(tempfile.TemporaryDirectory())
         self.node = self.start()
 
-    def start(self, **options):
-        config = tiers.SETTINGS + f"self_scrape: {{interval: 0s}}\nblocks: {{store: '{self.store}'}}\n"
+    def start(self, more="", **options):
+        config = tiers.SETTINGS + more + f"self_scrape: {{interval: 0s}}\nblocks: {{store: '{self.store}'}}\n"
         return self.enterContext(Tidemark(config=config, **options)).wait_for("/-/ready")
 
     def delete(self, path, **parameters):
@@ -58,6 +62,38 @@ class Undelete(unittest.TestCase):
         self.assert_counts(ALL)
         admin(self.node, "compact?wait=true")
         self.assert_counts(ALL)
+
+    def test_a_longer_retention_brings_back_nothing_that_was_deleted_while_it_was_hidden(self):
+        def retain(lines, spans):
+            text = f"shards: 1\nspan_metrics: {{interval: 0s}}\nlogs: {{{lines}}}\ntraces: {{{spans}}}\n"
+            pathlib.Path(self.node.config_path).write_text(text + f"blocks: {{store: '{self.store}'}}\n")
+
+        def found():
+            lines = logs.entries(self.node, '{app="a"}', at_ns, at_ns + traces.MS, "a")
+            return len(lines), len(traces.search(self.node, at_ns, at_ns + traces.MS, "a"))
+
+        clock = self.enterContext(contextlib.closing(Clock(PASSED_TIME)))
+        self.node.close()
+        self.store = self.enterContext(tempfile.TemporaryDirectory())
+        self.node, at_ns = self.start("shards: 1\n", env=clock.env), (NOW_MS // tiers.DAY_MS - 2) * tiers.DAY_MS * traces.MS
+        # The later items keep the blocks from expiring.
+        for ns in at_ns, at_ns + 7000 * logs.S:
+            self.assertEqual(logs.push(self.node, [({"app": "a"}, [(ns, "secret"), (ns, "other")])], "a").status, 204)
+            traces.store(self.node, [traces.Span(ns + n, 1, ns, name=f"n{n}") for n in (1, 2)], tenant="a")
+        admin(self.node, "compact?wait=true")
+        age = f"{(NOW_MS * traces.MS - at_ns) // logs.S - 60}s"
+        by_selector = f"retention: 1y, retention_selectors: [{{match: '{{app=\"a\"}}', retention: {age}}}]"
+        retain(by_selector, f"retention: {age}")
+        self.assertEqual(self.node.request("POST", "/-/reload").status, 200)
+        clock.pass_grace_period(self.node)
+        self.assertEqual(found(), (0, 0))
+
+        self.delete(LINES, query='{app="a"} |= "secret"')
+        self.delete(SPANS, query='{name="n1"}')
+        retain("retention: 1y", "retention: 1y")
+        self.assertEqual(self.node.request("POST", "/-/reload").status, 200)
+        self.node.await_idle()
+        self.assertEqual(found(), (1, 1))
 
     def test_a_selector_that_is_refused_keeps_the_earlier_ones_from_deleting(self):
         self.fill()

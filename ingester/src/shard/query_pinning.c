@@ -530,8 +530,10 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
     const size_t count = select->shards == NULL ? shard_count : select->shard_count;
     enum tide_err err;
 
-    *out = (struct tide_pinned){
-        .ingester = ingester, .signal = select->signal, .tenant = select->tenant};
+    *out = (struct tide_pinned){.ingester = ingester,
+                                .signal = select->signal,
+                                .tenant = select->tenant,
+                                .reads_expired = select->reads_expired};
     if (ingester->replicas != NULL && shard_count == 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
     out->pins = tide_mem_array(count, sizeof(*out->pins));

@@ -60,7 +60,7 @@ int64_t tide__retention_oldest(const struct shard_state *state, enum tide_signal
 
 int64_t tide_pinned_oldest(const struct tide_pinned *pinned)
 {
-    int64_t oldest_ms = pinned->count == 0 ? INT64_MIN : INT64_MAX;
+    int64_t oldest_ms = pinned->count == 0 || pinned->reads_expired ? INT64_MIN : INT64_MAX;
 
     for (size_t i = 0; i < pinned->count; i++) {
         struct shard_state *state = pinned->pins[i].state;

@@ -315,8 +315,8 @@ enum tide_err tide_pinned_selectors(const struct tide_pinned *pinned,
 {
     const struct tenant_selectors *owner;
 
-    *out = (struct tide_selector_tombstones){.selectors =
-                                                 tide__selector_retention_use(pinned->ingester)};
+    *out = (struct tide_selector_tombstones){
+        .selectors = pinned->reads_expired ? NULL : tide__selector_retention_use(pinned->ingester)};
     if (out->selectors == NULL)
         return TIDE_OK;
     owner = tide__selectors_of(&out->selectors->table, pinned->tenant);

@@ -89,6 +89,8 @@ struct tide_pin_request {
     size_t shard_count;
     /* The query is incomplete if a shard still has to replay items between these times. */
     int64_t min_ms, max_ms;
+    /* The retention hides nothing: see tide_pinned_oldest() and tide_pinned_selectors(). */
+    bool reads_expired;
 };
 
 /* The states of some shards, which stay in memory until they are released. It may be moved by
@@ -99,7 +101,7 @@ struct tide_pinned {
     struct tide_ingester *ingester;
     enum tide_signal_id signal;
     struct tide_slice tenant; /* Borrowed from the request; not needed for releasing. */
-    bool holds_blocks;
+    bool holds_blocks, reads_expired;
     uint64_t epoch;
 };
 

@@ -56,6 +56,7 @@ static enum tide_err select_streams(struct tide__job *job, const struct tide_log
                                             .start_ns = request->start_ns,
                                             .end_ns = request->end_ns,
                                             .misses_late_entries = &job->misses_late_entries,
+                                            .reads_expired = request->kind == TIDE__MATCHES,
                                             .limits = job->limits};
     for (size_t i = 0; i < log->matcher_count; i++) {
         const struct tide_matcher *matcher = &log->matchers[i];

@@ -73,7 +73,8 @@ static enum tide_err pin(const struct tide_ingester_readiness *readiness,
                                              select->shards,
                                              select->shard_count,
                                              select->start_ns / TIDE_NS_PER_MS,
-                                             select->end_ns / TIDE_NS_PER_MS};
+                                             select->end_ns / TIDE_NS_PER_MS,
+                                             select->reads_expired};
 
     if (ingester != NULL)
         return tide_ingester_pin(ingester, &request, select->limits, out, diag);

@@ -21,8 +21,9 @@ static enum tide_err pin(const struct ingest *ingest, const struct tide_select *
                          const struct tide_query_limits *limits, struct tide_pinned *out,
                          struct tide_diag *diag)
 {
-    const struct tide_pin_request request = {TIDE_SIGNAL_METRICS, select->tenant,  select->shards,
-                                             select->shard_count, select->mint_ms, select->maxt_ms};
+    const struct tide_pin_request request = {
+        TIDE_SIGNAL_METRICS, select->tenant,  select->shards, select->shard_count,
+        select->mint_ms,     select->maxt_ms, false};
 
     return tide_ingester_pin(ingest->ingester, &request, limits, out, diag);
 }

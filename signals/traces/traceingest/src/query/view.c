@@ -92,7 +92,8 @@ enum tide_err tide__view_open(struct tide_ingester *ingester,
                                              select->shards,
                                              select->shard_count,
                                              select->start_ns / TIDE_NS_PER_MS,
-                                             select->end_ns / TIDE_NS_PER_MS};
+                                             select->end_ns / TIDE_NS_PER_MS,
+                                             select->reads_expired};
     enum tide_err err;
 
     *view = (struct view){.traces = tide_ingester_context(ingester, TIDE_SIGNAL_TRACES),

@@ -28,6 +28,8 @@ struct tide_logs_select {
     /* Scans: a part ends as soon as it can after this many selected bytes. 0: the usual size. */
     uint64_t part_bytes;
     struct tide_logs_hints hints;
+    /* A deletion must also find what a longer retention would show again. */
+    bool reads_expired;
     struct tide_query_limits *limits; /* May be NULL. */
 };
 

@@ -100,7 +100,9 @@ struct tide_traces_select {
     int64_t start_ns, end_ns;
     struct tide_traces_hints hints;
     struct tide_trace_limits per_trace; /* Both are above 0. */
-    struct tide_query_limits *limits;   /* May be NULL. */
+    /* A deletion must also find what a longer retention would show again. */
+    bool reads_expired;
+    struct tide_query_limits *limits; /* May be NULL. */
     /* If this is not NULL, `operations` skips blocks that are damaged or lost, and counts them
      * here. */
     uint64_t *damaged_blocks;
