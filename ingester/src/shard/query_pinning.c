@@ -430,10 +430,10 @@ static bool awaits_comparison(struct tide_ingester *ingester, uint32_t shard)
 
     if (ingester->has_archive == NULL || atomic_load(&ingester->is_compared[shard]))
         return false;
-    if (atomic_load(&ingester->comparison_ms) == 0)
-        (void)atomic_compare_exchange_strong(&ingester->comparison_ms, &unset_ms,
+    if (atomic_load(&ingester->comparison_ms[shard]) == 0)
+        (void)atomic_compare_exchange_strong(&ingester->comparison_ms[shard], &unset_ms,
                                              tide_clock_mono_ms() + COMPARISON_WAIT_MS);
-    return tide_clock_mono_ms() < atomic_load(&ingester->comparison_ms) &&
+    return tide_clock_mono_ms() < atomic_load(&ingester->comparison_ms[shard]) &&
            ingester->has_archive(ingester);
 }
 
@@ -469,6 +469,9 @@ static enum tide_err drop_unfit(struct tide_pinned *pinned, uint32_t shard_count
     enum tide_err err = TIDE_OK;
     size_t kept = 0;
 
+    /* The waits of all shards begin now, so that they do not add up. */
+    for (size_t i = 0; pinned->tenant.len > 0 && i < pinned->count; i++)
+        (void)awaits_comparison(pinned->ingester, pinned->pins[i].shard);
     for (size_t i = 0; i < pinned->count; i++) {
         const struct tide_pin pin = pinned->pins[i];
         const bool is_attaching = atomic_load(&pin.state->is_attaching);

@@ -419,8 +419,8 @@ struct tide_ingester {
     bool (*has_archive)(struct tide_ingester *ingester);
     /* For each shard: this node has compared it with the store since the start. */
     _Atomic bool is_compared[TIDE_SHARDS_MAX];
-    /* Until when reads wait for that, by tide_clock_mono_ms(). 0: none has come yet. */
-    _Atomic int64_t comparison_ms;
+    /* Until when its reads wait for that, by tide_clock_mono_ms(). 0: none has come yet. */
+    _Atomic int64_t comparison_ms[TIDE_SHARDS_MAX];
     /* When old samples were last applied, by tide_clock_mono_ms(); 0: never. Relaxed: a hint. */
     _Atomic int64_t backfill_ms;
     /* Retention has deleted so many in shards that this node leads. Relaxed: a statistic. */
