@@ -15,6 +15,9 @@
 /* Within the reserve, new series wait while those that no census has seen take one part in this
  * many of it. By so much a set can exceed its share. */
 #define UNSEEN_RESERVE_PART 16u
+/* A series counts as unseen for one to two such periods. The sender of a flood waits that long for
+ * each of those parts, and so do all the targets behind it. */
+#define UNSEEN_PERIOD_MS 250
 /* A set is a flood if it has grown by its multiple of one part in this many of the reserve. */
 #define FLOOD_RESERVE_PART 4u
 /* A backfill leaves one part in this many of the reserve to live series. */
@@ -156,14 +159,14 @@ static bool is_used_up(const struct series_room *room, const struct room_facts *
 static bool awaits_census(struct series_room *room, const struct room_facts *facts)
 {
     const struct census *census = &room->census;
-    const int64_t second = facts->now_ms / 1000;
+    const int64_t period = facts->now_ms / UNSEEN_PERIOD_MS;
     uint64_t unseen;
 
-    if (second != room->admitted_second) {
+    if (period != room->admitted_period) {
         room->admitted_before_bytes =
-            second == room->admitted_second + 1 ? room->admitted_bytes : 0;
+            period == room->admitted_period + 1 ? room->admitted_bytes : 0;
         room->admitted_bytes = 0;
-        room->admitted_second = second;
+        room->admitted_period = period;
     }
     unseen = tide_excess_u64(room->admitted_bytes + room->admitted_before_bytes,
                              facts->memory.series_reserve_bytes / UNSEEN_RESERVE_PART);

@@ -54,8 +54,8 @@ struct refusal {
 struct series_room {
     struct census census;
     struct set_sizes sizes;
-    /* What was admitted in this second and in the one before. A census may lack it. */
-    int64_t admitted_second;
+    /* What was admitted in this period and in the one before. A census may lack it. */
+    int64_t admitted_period;
     uint64_t admitted_bytes, admitted_before_bytes;
     /* These are from the last census that has found the live memory below the reserve. */
     struct set_sizes sizes_before;
