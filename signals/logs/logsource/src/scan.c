@@ -359,6 +359,7 @@ const struct tide__read *tide__scan_read(const struct tide__scan *scan)
 struct query_sink {
     tide_logs_batch_sink sink;
     void *context;
+    const struct tide_logs_hints *hints;
 };
 
 static enum tide_err batch_pass(void *context, uint32_t key, const struct tide_logs_batch *batch)
@@ -367,6 +368,35 @@ static enum tide_err batch_pass(void *context, uint32_t key, const struct tide_l
 
     (void)key;
     return to->sink(to->context, batch);
+}
+
+/* Passes the count of a run without opening its chunk, if the query only counts, the run lies in
+ * one step, and its stream has each label that is needed. Metadata cannot replace such a label. */
+static enum tide_err count_pass(void *context, const struct tide__chunk *,
+                                const struct tide__run *run, struct tide_labels stream)
+{
+    static const int64_t no_time = 0;
+    static const uint32_t empty_line[] = {0, 1};
+    static const struct tide_logs_batch any_entry = {
+        .sequence = UINT64_MAX, .count = 1, .times_ns = &no_time, .line_offsets = empty_line};
+    static const uint16_t group = 0;
+    const struct query_sink *to = context;
+    const struct tide_logs_hints *hints = to->hints;
+
+    if (run->span.min_ns != run->whole.min_ns || run->span.max_ns != run->whole.max_ns ||
+        run->span.max_ns >= hints->step_end_ns(hints->steps, run->span.min_ns))
+        return TIDE_END;
+    for (size_t i = 0; i < hints->metadata_name_count; i++)
+        if (tide_labels_get(stream, hints->metadata_names[i]).len == 0)
+            return TIDE_END;
+    return to->sink(to->context, &(struct tide_logs_batch){.stream = stream,
+                                                           .sequence = run->sequence,
+                                                           .key = run->key,
+                                                           .count = 1,
+                                                           .times_ns = &run->span.min_ns,
+                                                           .groups = &group,
+                                                           .representatives = &any_entry,
+                                                           .counts = &run->count});
 }
 
 static enum tide_err query_next(void *state, struct tide_logs_part *out, struct tide_diag *diag)
@@ -390,7 +420,10 @@ static enum tide_err query_read(void *state, struct tide_logs_part *part, void *
     const struct tide__read *read = tide__scan_read(state);
     const struct tide_waiter before = tide_waiter_set(tide_query_waiter(read->view->select.limits));
     const struct tide__part *planned = part->state;
-    struct query_sink to = {sink, context};
+    const struct tide_logs_hints *hints = &read->view->select.hints;
+    const bool only_counts =
+        hints->step_end_ns != NULL && hints->allows_groups && hints->parsers == 0;
+    struct query_sink to = {sink, context, hints};
     enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(part->state != NULL); /* A part is read or skipped once. */
@@ -398,8 +431,11 @@ static enum tide_err query_read(void *state, struct tide_logs_part *part, void *
         tide__pushes_index_text(read->view, planned->chunks, planned->chunk_count)) {
         struct tide__part_reader *reader = *scratch;
 
-        err = tide__part_read(read, part->state, &read->view->select.hints, &reader,
-                              &(struct tide__part_sink){.context = &to, .batch = batch_pass}, diag);
+        err = tide__part_read(read, part->state, hints, &reader,
+                              &(struct tide__part_sink){.context = &to,
+                                                        .batch = batch_pass,
+                                                        .run = only_counts ? count_pass : NULL},
+                              diag);
         *scratch = reader;
     }
     tide_waiter_set(before);
