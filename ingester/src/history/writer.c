@@ -273,6 +273,9 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
     enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(comparison->is_replicated || tide_manifest_epoch(id) == comparison->decision.epoch);
+    /* Only tiering.store goes on from another store, and its first manifest follows the last there. */
+    TIDE_ASSERT(comparison->is_tiering || comparison->known.hot_id.number == 0);
+    TIDE_ASSERT(id.number > comparison->known.hot_id.number);
     last.catalog_index = changes->catalog_index;
     tide__last_manifest_to_message(&last, &item);
     item.message.ends_cold_store = comparison->is_tiering;
