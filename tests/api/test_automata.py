@@ -13,7 +13,7 @@ MEMORY_BYTES, PATTERNS = 256 << 20, 800
 
 def pattern(number):
     """It has 65,536 states on the values below, and matches none."""
-    return f"[ab]*a[ab]{{15}}c{number}"
+    return f"[ab{'a' * 300}]*a[ab]{{15}}c{number}"  # A longer pattern gets a larger automaton.
 
 
 def selector(numbers):
@@ -54,8 +54,9 @@ class Automata(unittest.TestCase):
         """Makes tombstones of 100 patterns each, which match no series. Returns the statuses."""
         self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
         selectors = (selector(range(n, n + 100))[:-1] + f",{last_matcher}}}" for n in range(0, patterns, 100))
-        paths = ("/api/v1/admin/tsdb/delete_series?" + urllib.parse.urlencode({"match[]": one}) for one in selectors)
-        return [self.tide.request("POST", path).status for path in paths]
+        bodies = (urllib.parse.urlencode({"match[]": one}) for one in selectors)
+        form = {"Content-Type": "application/x-www-form-urlencoded"}
+        return [self.tide.request("POST", "/api/v1/admin/tsdb/delete_series", body, form).status for body in bodies]
 
     def test_tombstones(self):
         self.assertEqual(set(self.delete(PATTERNS, f"v=~'{pattern(0)}'")), {204})

@@ -58,7 +58,7 @@ tide__re2_result tide__re2_new(const char *pattern, size_t len, bool is_lean, vo
 
         options.set_log_errors(false);
         options.set_dot_nl(true);
-        options.set_max_mem(is_lean ? usual / TIDE__RE2_LEAN_PART : usual);
+        options.set_max_mem(is_lean ? TIDE__RE2_BYTES_LEAN : usual);
         auto re2 = std::make_unique<RE2>(re2::StringPiece(pattern, len), options);
         while (re2->error_code() == RE2::ErrorPatternTooLarge && options.max_mem() < most) {
             options.set_max_mem(is_lean ? std::min(2 * options.max_mem(), most) : most);

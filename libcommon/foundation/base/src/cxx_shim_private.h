@@ -23,8 +23,8 @@ void tide__cxx_nofail(void);
 #define TIDE__RE2_BYTES_AUTOMATON 2048
 #define TIDE__RE2_BYTES_LARGE (8 << 20)
 #define TIDE__RE2_BYTES_EACH 64
-/* A lean pattern gets this part of that, if it can be compiled with it. */
-#define TIDE__RE2_LEAN_PART 16
+/* A lean pattern gets this much, or at most twice what it needs to be compiled. */
+#define TIDE__RE2_BYTES_LEAN (32 << 10)
 /* RE2 reports at most this many bytes of each bound. */
 #define TIDE__RE2_RANGE_BYTES_MAX 32
 #define TIDE__RE2_ERROR_BYTES 256

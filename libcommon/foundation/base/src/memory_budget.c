@@ -556,18 +556,13 @@ struct tide_memory_consumer *tide__memory_consumer(void)
     return current;
 }
 
-bool tide_memory_is_query_here(void)
-{
-    return current != NULL && current->priority == TIDE_MEMORY_QUERY;
-}
-
 bool tide_memory_reserve_here(uint64_t bytes, struct tide_memory_reservation *out)
 {
     constexpr uint64_t free_bytes = 8 << 20;
     enum tide_memory_verdict verdict;
 
     *out = (struct tide_memory_reservation){0};
-    if (!tide_memory_is_query_here() ||
+    if (current == NULL || current->priority != TIDE_MEMORY_QUERY ||
         atomic_fetch_add_explicit(&current->asked_bytes, bytes, memory_order_relaxed) < free_bytes)
         return true;
     verdict = tide_memory_reserve(current, bytes);

@@ -23,7 +23,7 @@
 struct tide_regex {
     void *re2;
     struct tide_memory_reservation automaton; /* RE2 builds it while it matches. */
-    uint64_t unreserved_bytes;                /* Its part of unreserved_total. */
+    uint64_t stored_bytes;                    /* Its part of stored_total. */
     int group_count;                          /* Without group 0. */
     /* Set if a search may have \B, and so match inside a character. It skips whole characters, and
      * its group 1 is the first match behind them. */
@@ -317,10 +317,10 @@ static void groups_to_original(const struct subject *s, struct tide__re2_text *g
 
 /* ---- Compiling and matching ---- */
 
-/* What the automata can take that no query has reserved, such as those of tombstones. Beyond the
- * limit, further ones are lean. That is enough for ordinary patterns, and slows hostile ones. */
-static _Atomic uint64_t unreserved_total;
-#define UNRESERVED_BYTES_MAX (32u << 20)
+/* What the automata of stored patterns can take. No query reserves them, so beyond the limit,
+ * further ones are lean. That is enough for short, ordinary patterns, and slows the others. */
+static _Atomic uint64_t stored_total;
+#define STORED_BYTES_MAX (32u << 20)
 
 /* Compiles a pattern in RE2's syntax. A query does not pay for a stored one, which it cannot avoid.
  */
@@ -328,8 +328,7 @@ static enum tide_err compile(struct tide_slice text, bool is_stored, struct tide
                              struct tide_diag *diag)
 {
     struct tide_regex *regex = tide_mem_new(sizeof(*regex));
-    const bool is_reserved = !is_stored && tide_memory_is_query_here();
-    const bool is_lean = !is_reserved && unreserved_total >= UNRESERVED_BYTES_MAX;
+    const bool is_lean = is_stored && stored_total >= STORED_BYTES_MAX;
     char reason[TIDE__RE2_ERROR_BYTES];
     enum tide_err err;
 
@@ -338,11 +337,11 @@ static enum tide_err compile(struct tide_slice text, bool is_stored, struct tide
     switch (tide__re2_new((const char *)text.ptr, text.len, is_lean, &regex->re2, reason)) {
     case TIDE__RE2_OK:
         err = TIDE_ERR_NO_MEMORY;
-        if (!is_reserved)
-            regex->unreserved_bytes = tide__re2_bytes_max(regex->re2);
+        if (is_stored)
+            regex->stored_bytes = tide__re2_bytes_max(regex->re2);
         else if (!tide_memory_reserve_here(tide__re2_bytes_max(regex->re2), &regex->automaton))
             break;
-        unreserved_total += regex->unreserved_bytes;
+        stored_total += regex->stored_bytes;
         regex->group_count = tide__re2_group_count(regex->re2);
         *out = regex;
         return TIDE_OK;
@@ -474,7 +473,7 @@ void tide_regex_free(struct tide_regex *regex)
     tide_regex_free(regex->aligned);
     tide__re2_free(regex->re2);
     tide_memory_release_here(regex->automaton);
-    unreserved_total -= regex->unreserved_bytes;
+    stored_total -= regex->stored_bytes;
     tide_mem_free(regex);
 }
 

@@ -142,7 +142,5 @@ struct tide_memory_reservation {
 bool tide_memory_reserve_here(uint64_t bytes, struct tide_memory_reservation *out);
 /* Releases it if the calling thread works for the same query. Otherwise the end of that does. */
 void tide_memory_release_here(struct tide_memory_reservation reservation);
-/* Returns whether this thread works for a query, so that tide_memory_reserve_here() counts. */
-bool tide_memory_is_query_here(void);
 
 #endif

@@ -13,8 +13,7 @@
 struct tide_regex;
 
 /* Compiles a pattern, which it copies. Accepts Go's `(?<name>…)` and refuses `\C`, as Go does.
- * On the thread of a query, it reserves the 1 to 8 MiB that its automaton can take. Other automata
- * get a sixteenth of that once they could take 32 MiB together.
+ * On the thread of a query, it reserves the 1 to 8 MiB that its automaton can take.
  * Errors: TIDE_ERR_INVALID, with RE2's reason in diag; TIDE_ERR_NO_MEMORY. Threads: any number may
  * use a compiled pattern at once. */
 TIDE_CHECK_RESULT enum tide_err tide_regex_new(struct tide_slice pattern, struct tide_regex **out,
@@ -35,7 +34,8 @@ bool tide_regex_expand(const struct tide_regex *regex, struct tide_slice text,
 TIDE_CHECK_RESULT enum tide_err
 tide_regex_new_search(struct tide_slice pattern, struct tide_regex **out, struct tide_diag *diag);
 /* These compile a pattern that has been accepted before, as that of a tombstone. It must open
- * whatever it costs, so its repetitions are not limited, and its automaton is not reserved. */
+ * whatever it costs, so its repetitions are not limited, and its automaton is not reserved. Once
+ * such automata could take 32 MiB together, further ones get about 32 KiB. */
 TIDE_CHECK_RESULT enum tide_err tide_regex_restore(struct tide_slice pattern,
                                                    struct tide_regex **out, struct tide_diag *diag);
 TIDE_CHECK_RESULT enum tide_err tide_regex_restore_search(struct tide_slice pattern,
