@@ -102,8 +102,10 @@ static enum tide_err put_record(const struct comparison *comparison)
                                               comparison->candidate.id};
     char path[PATH_BYTES];
     /* The store may have been changed in the configuration since the last check. */
-    const enum tide_err err = tide__ownership_check(comparison->writer->ingester, comparison->diag);
+    enum tide_err err = tide__ownership_check(comparison->writer->ingester, comparison->diag);
 
+    if (err == TIDE_OK)
+        err = check_same_store(comparison);
     if (err != TIDE_OK)
         return err;
     return tide_writer_record_put(comparison->store, record, temp_path(comparison->writer, path),
@@ -273,7 +275,8 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
     enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(comparison->is_replicated || tide_manifest_epoch(id) == comparison->decision.epoch);
-    /* Only tiering.store goes on from another store, and its first manifest follows the last there. */
+    /* Only tiering.store goes on from another store, and its first manifest follows the last there.
+     */
     TIDE_ASSERT(comparison->is_tiering || comparison->known.hot_id.number == 0);
     TIDE_ASSERT(id.number > comparison->known.hot_id.number);
     last.catalog_index = changes->catalog_index;
@@ -580,6 +583,8 @@ static enum tide_err handle_salvaged(struct comparison *comparison)
     if (comparison->known.origin == MANIFEST_WRITTEN)
         return set_aside(comparison);
     err = adopt(comparison);
+    if (check_same_store(comparison) != TIDE_OK) /* It may have looked into the next store. */
+        return TIDE_ERR_CONFLICT;
     if (err == TIDE_ERR_EXISTS || err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NOT_FOUND) {
         tide_log(TIDE_LOG_WARN, "ingester", "cannot adopt the salvaged manifests of a shard",
                  "shard=%u error=%s", comparison->writer->shard, comparison->diag->text);
