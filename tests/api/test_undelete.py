@@ -13,6 +13,7 @@ from clocks import PASSED_TIME, Clock
 from history import TENANT, command, take_over
 from tidemark import Tidemark, v1_series
 from tiers import ALL, COUNT, NOW_MS, OLD_MS, admin, counts, flush, write
+from waiting import wait_until
 
 SAMPLES, LINES, SPANS = "/api/v1/admin/tsdb/delete_series", "/loki/api/v1/delete", "/api/v1/admin/traces/delete"
 
@@ -22,8 +23,8 @@ class Undelete(unittest.TestCase):
         self.store = self.enterContext(tempfile.TemporaryDirectory())
         self.node = self.start()
 
-    def start(self, more="", **options):
-        config = tiers.SETTINGS + more + f"self_scrape: {{interval: 0s}}\nblocks: {{store: '{self.store}'}}\n"
+    def start(self, **options):
+        config = tiers.SETTINGS + f"self_scrape: {{interval: 0s}}\nblocks: {{store: '{self.store}'}}\n"
         return self.enterContext(Tidemark(config=config, **options)).wait_for("/-/ready")
 
     def delete(self, path, **parameters):
@@ -65,35 +66,37 @@ class Undelete(unittest.TestCase):
 
     def test_a_longer_retention_brings_back_nothing_that_was_deleted_while_it_was_hidden(self):
         def retain(lines, spans):
-            text = f"shards: 1\nspan_metrics: {{interval: 0s}}\nlogs: {{{lines}}}\ntraces: {{{spans}}}\n"
-            pathlib.Path(self.node.config_path).write_text(text + f"blocks: {{store: '{self.store}'}}\n")
+            pathlib.Path(self.node.config_path).write_text(config + f"logs: {{{lines}}}\ntraces: {{{spans}}}\n")
+            self.assertEqual(self.node.request("POST", "/-/reload").status, 200)
 
         def found():
             lines = logs.entries(self.node, '{app="a"}', at_ns, at_ns + traces.MS, "a")
             return len(lines), len(traces.search(self.node, at_ns, at_ns + traces.MS, "a"))
 
+        def counted():
+            return self.node.get("/api/v1/label/span_name/values", "a").json()["data"]
+
+        config = "shards: 1\nspan_metrics: {interval: 1s}\n"
         clock = self.enterContext(contextlib.closing(Clock(PASSED_TIME)))
-        self.node.close()
-        self.store = self.enterContext(tempfile.TemporaryDirectory())
-        self.node, at_ns = self.start("shards: 1\n", env=clock.env), (NOW_MS // tiers.DAY_MS - 2) * tiers.DAY_MS * traces.MS
+        self.node = self.enterContext(Tidemark(config=config, env=clock.env))
+        at_ns = (NOW_MS // tiers.DAY_MS - 2) * tiers.DAY_MS * traces.MS
         # The later items keep the blocks from expiring.
-        for ns in at_ns, at_ns + 7000 * logs.S:
-            self.assertEqual(logs.push(self.node, [({"app": "a"}, [(ns, "secret"), (ns, "other")])], "a").status, 204)
-            traces.store(self.node, [traces.Span(ns + n, 1, ns, name=f"n{n}") for n in (1, 2)], tenant="a")
+        for ns, texts in (at_ns, ("secret", "other")), (at_ns + 7000 * logs.S, ("later",)):
+            self.assertEqual(logs.push(self.node, [({"app": "a"}, [(ns, text) for text in texts])], "a").status, 204)
+            spans = [traces.Span(ns + n, 1, ns, name=text, kind=traces.SERVER) for n, text in enumerate(texts)]
+            traces.store(self.node, spans, tenant="a")
+        wait_until(lambda: counted() == ["later", "other", "secret"])
         admin(self.node, "compact?wait=true")
         age = f"{(NOW_MS * traces.MS - at_ns) // logs.S - 60}s"
-        by_selector = f"retention: 1y, retention_selectors: [{{match: '{{app=\"a\"}}', retention: {age}}}]"
-        retain(by_selector, f"retention: {age}")
-        self.assertEqual(self.node.request("POST", "/-/reload").status, 200)
+        retain(f"retention_selectors: [{{match: '{{app=\"a\"}}', retention: {age}}}]", f"retention: {age}")
         clock.pass_grace_period(self.node)
         self.assertEqual(found(), (0, 0))
 
         self.delete(LINES, query='{app="a"} |= "secret"')
-        self.delete(SPANS, query='{name="n1"}')
-        retain("retention: 1y", "retention: 1y")
-        self.assertEqual(self.node.request("POST", "/-/reload").status, 200)
+        self.delete(SPANS, query='{name="secret"}')
+        retain("", "")
         self.node.await_idle()
-        self.assertEqual(found(), (1, 1))
+        self.assertEqual((found(), counted()), ((1, 1), ["later", "other"]))
 
     def test_a_selector_that_is_refused_keeps_the_earlier_ones_from_deleting(self):
         self.fill()

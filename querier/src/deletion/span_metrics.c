@@ -471,7 +471,8 @@ enum tide_err tide__span_metrics_erase(struct deletion *deletion, const struct t
                         .all_times = {.tenant = call->tenant,
                                       .end_ns = INT64_MAX,
                                       .threads_max = tide__call_threads(call),
-                                      .per_trace = {UINT32_MAX, UINT32_MAX}}};
+                                      .per_trace = {UINT32_MAX, UINT32_MAX},
+                                      .reads_expired = true}};
     enum tide_err err = TIDE_OK;
 
     if (dimensions.ptr == NULL)

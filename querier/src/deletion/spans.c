@@ -15,7 +15,8 @@ static enum tide_err search(struct deletion *deletion, const struct tide_slice *
     struct tide_traces_params params = {.tenant = call->tenant,
                                         .start_ns = deletion->start_ns,
                                         .end_ns = deletion->end_ns,
-                                        .threads_max = tide__call_threads(call)};
+                                        .threads_max = tide__call_threads(call),
+                                        .reads_expired = true};
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {

@@ -54,6 +54,7 @@ enum tide_err tide__traces_begin(const struct tide_traces_engine *engine,
         .start_ns = params->start_ns,
         .end_ns = params->end_ns,
         .threads_max = params->threads_max,
+        .reads_expired = params->reads_expired,
         .per_trace.spans_max = params->per_trace.spans_max > 0 ? params->per_trace.spans_max
                                                                : TIDE_TRACES_SPANS_PER_TRACE,
         .per_trace.bytes_max = params->per_trace.bytes_max > 0 ? params->per_trace.bytes_max

@@ -49,7 +49,7 @@ static enum tide_err job_init(struct tide__traces_job *job)
                                     .start_ns = request->start_ns < 0 ? 0 : request->start_ns,
                                     .end_ns = request->end_ns,
                                     .per_trace = request->per_trace,
-                                    .reads_expired = request->kind == TIDE__MATCHES,
+                                    .reads_expired = request->reads_expired,
                                     .limits = shared->limits};
     if (job->select.per_trace.spans_max > SPANS_PER_TRACE_MAX)
         job->select.per_trace.spans_max = SPANS_PER_TRACE_MAX;

@@ -51,6 +51,7 @@ enum tide_err tide__traces_request_write(const struct tide__traces_request *requ
     query.threads_max = request->threads_max;
     query.spans_per_trace_max = request->per_trace.spans_max;
     query.bytes_per_trace_max = request->per_trace.bytes_max;
+    query.reads_expired = request->reads_expired;
     query.id_high = request->id.hi;
     query.id_low = request->id.lo;
     query.limit = request->limit;
@@ -89,6 +90,7 @@ enum tide_err tide__traces_request_read(struct tide_slice message, struct tide_a
         .end_ns = query->end_ns,
         .threads_max = query->threads_max,
         .per_trace = {query->spans_per_trace_max, query->bytes_per_trace_max},
+        .reads_expired = query->reads_expired != 0,
         .id = {query->id_high, query->id_low},
         .limit = query->limit,
         .spans_per_set_max = query->spans_per_set_max,

@@ -34,6 +34,7 @@ struct tide__traces_request {
     int64_t start_ns, end_ns;
     unsigned threads_max;
     struct tide_trace_limits per_trace;
+    bool reads_expired;
     struct tide_trace_id id;
     uint32_t limit, spans_per_set_max;
     bool whole_traces, has_filter;

@@ -659,6 +659,7 @@ static void test_request__keeps_all_its_members(void **state)
                                               9,
                                               3,
                                               {4, 5},
+                                              true,
                                               {6, 7},
                                               8,
                                               9,
@@ -691,6 +692,7 @@ static void test_request__keeps_all_its_members(void **state)
     show("%c%c%c%c%c", got.expr.ptr[0], got.service.ptr[0], got.name.ptr[0], got.tags.ptr[1],
          got.tag.ptr[0]);
     assert_string_equal(shown, "6 -1 9 3 4 5 6 7 8 9 1 1 10 11 12 13 2 abcde");
+    assert_true(got.reads_expired);
     tide_buf_deinit(&message);
 }
 

@@ -62,6 +62,7 @@ struct tide_traces_params {
     struct tide_slice expr; /* TraceQL, where a function says so. Empty means "{}". */
     unsigned threads_max;   /* For each process, the caller included. 0: the engine's setting. */
     struct tide_trace_limits per_trace; /* 0: the default. */
+    bool reads_expired;                 /* For deletions: the retention hides no span. */
 };
 
 /* Jaeger's search: one span starts in the range, and satisfies all of these. */
