@@ -169,6 +169,16 @@ static void test_admission__the_memory_of_a_long_flush_is_no_overhead(void **sta
     assert_true(overhead_after_a_minute(store, &facts, 96) > before);
 }
 
+/* Makes the memory nearly full, and has been so for a minute. A census takes a sudden rise for work
+ * that will pass, and here no series would raise it further. */
+static void fill_memory(struct store *store)
+{
+    struct room_facts facts = {.now_ms = tide_clock_mono_ms() - 60000};
+
+    (void)overhead_after_a_minute(store, &facts, 93);
+    atomic_store(&percent, 93);
+}
+
 /* Repeats a request while it has to wait for the census, as a sender does. */
 static void send_patiently(struct store *store, const char *name, int n, struct outcome *out)
 {
@@ -202,7 +212,7 @@ static int flood(struct store *store, const char *name)
 
 static void test_admission__without_a_job_the_metric_is_the_origin(void **state)
 {
-    atomic_store(&percent, 93);
+    fill_memory(*state);
     assert_true(flood(*state, "first") > 0);
     assert_true(flood(*state, "second") > 0);
 }
@@ -215,7 +225,7 @@ static void test_admission__an_owner_is_the_origin_of_all_its_metrics(void **sta
     store->options.limits.attribution =
         (struct tide_cost_attribution){.label = TIDE_SLICE("n"), .owners_max = 10};
     store_reload(store);
-    atomic_store(&percent, 93);
+    fill_memory(store);
     for (int metric = 0; out.reject_count == 0; metric++) {
         char name[16];
 

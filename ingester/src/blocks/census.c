@@ -11,8 +11,7 @@
 /* A census visits from half as many series to this many. That takes some milliseconds, and finds
  * the size of a set to about a percent of the heads. */
 #define VISITED_MAX 4096u
-/* It is repeated after these times under high pressure, and otherwise. */
-#define HIGH_PRESSURE_MS 1000
+/* Below high pressure, it is repeated after this time. */
 #define USUAL_MS 10000
 /* The overhead is the least of one to two such periods, so that running work is no part of it. */
 #define OVERHEAD_PERIOD_MS 10000
@@ -268,7 +267,7 @@ static bool awaits_evicted(const struct tide_ingester *ingester, int64_t now_ms)
 static bool is_due_locked(const struct census_state *state, const struct room_facts *facts)
 {
     const int64_t period_ms =
-        facts->memory.pressure >= TIDE_PRESSURE_HIGH ? HIGH_PRESSURE_MS : USUAL_MS;
+        facts->memory.pressure >= TIDE_PRESSURE_HIGH ? CENSUS_PERIOD_MS : USUAL_MS;
 
     return !state->is_running && (state->taken_ms == 0 || facts->memory.percent != state->percent ||
                                   facts->now_ms - state->taken_ms >= period_ms);

@@ -15,9 +15,6 @@
 /* Within the reserve, new series wait while those that no census has seen take one part in this
  * many of it. By so much a set can exceed its share. */
 #define UNSEEN_RESERVE_PART 16u
-/* A series counts as unseen for one to two such periods. The sender of a flood waits that long for
- * each of those parts, and so do all the targets behind it. */
-#define UNSEEN_PERIOD_MS 250
 /* A set is a flood if it has grown by its multiple of one part in this many of the reserve. */
 #define FLOOD_RESERVE_PART 4u
 /* A backfill leaves one part in this many of the reserve to live series. */
@@ -65,7 +62,7 @@ static bool has_set(const struct tide_series_profile *series, enum set_scope sco
 
 static size_t column_of(uint64_t set, size_t row)
 {
-    return (set >> (32 * row)) % SKETCH_COLUMNS;
+    return (set >> (64 / SKETCH_ROWS * row)) % SKETCH_COLUMNS;
 }
 
 void tide__set_sizes_add(struct set_sizes *sizes, struct tide_slice tenant,
@@ -159,7 +156,7 @@ static bool is_used_up(const struct series_room *room, const struct room_facts *
 static bool awaits_census(struct series_room *room, const struct room_facts *facts)
 {
     const struct census *census = &room->census;
-    const int64_t period = facts->now_ms / UNSEEN_PERIOD_MS;
+    const int64_t period = facts->now_ms / CENSUS_PERIOD_MS;
     uint64_t unseen;
 
     if (period != room->admitted_period) {

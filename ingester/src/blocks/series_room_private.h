@@ -7,11 +7,16 @@
 #include "tide/base/memory_policy.h"
 #include "tide/signal/admission_ops.h"
 
+/* Under high pressure a census is taken this often, and a new series counts as unseen for one to
+ * two such periods. The sender of a flood waits so long for each part of its share. */
+#define CENSUS_PERIOD_MS 250
+
 /* A series that goes on gets a sample within this time. Prometheus advises against scrape intervals
  * of more than two minutes. */
 #define TIDE__ACTIVE_MS 150000
 
-#define SKETCH_ROWS 2u
+/* A set that shares its counter with a flood in each row is taken for it. */
+#define SKETCH_ROWS 3u
 #define SKETCH_COLUMNS 2048u
 /* Further refused sets are not named. */
 #define NAMED_SETS_MAX 32u
