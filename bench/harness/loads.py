@@ -60,6 +60,17 @@ class Fleet:
         bench.expect(store, "stored samples", self.stored(store), self.samples)
 
 
+def write_with_rollouts(store, series, scrapes, interval_s, end_s):
+    """Writes the scrapes before end_s, and waits for the background work. A tenth of the series is replaced every ten
+    minutes, and the others have the seed 1."""
+    rollout_scrapes = 600 // interval_s
+    for before in range(0, scrapes, rollout_scrapes):
+        for count, seed in (series - series // 10, 1), (series // 10, 2 + before):
+            fleet = Fleet(count, scrapes, interval_s, end_s, seed=seed)
+            fleet.write(store, before=before, scrapes=min(rollout_scrapes, scrapes - before))
+    store.nodes[0].await_idle()
+
+
 class Targets:
     """Small targets that each send their own requests, as tenants of their own or as one tenant."""
 

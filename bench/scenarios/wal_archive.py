@@ -1,43 +1,28 @@
-"""What the WAL archive costs, and how long a takeover needs to replay it.
+"""What the WAL archive costs.
 
 A fleet sends --scrapes at full speed, once with the archive and once without it. A rollout replaces a tenth of the
 series every ten minutes of its time. The default is the half hour of one period, so labels have their usual share of
 the bytes. In both runs, it then goes on in real time for --paced-s. The requests of a day are extrapolated from the
 time between its first and last upload, which should have the ten minutes between two manifests. Each segment counts
 twice, because it is deleted later. The price is that of S3 Standard in us-east-1, and has the requests and four hours
-of storage.
-
-At last the process is killed, and one with an empty disk takes the bucket over. A replay begins with the newest
-period, so its newest minute takes no longer than here, however many hours are not flushed."""
-import shutil
+of storage."""
 import time
 
 from harness import DAY_S, HOUR_S
 from harness.bench import Size
-from harness.loads import GAUGE, Fleet
+from harness.loads import Fleet, write_with_rollouts
 from harness.probe import sampled
 from harness.stores import TidemarkWithS3
-from tidemark import v1_series
-from waiting import wait_until
 
 STORES, SUPPORTS = "s3", (TidemarkWithS3,)
-INTERVAL_S, ROLLOUT_SCRAPES, MONTH_DAYS = 15, 40, 30
+INTERVAL_S, MONTH_DAYS = 15, 30
 DOLLARS_PER_PUT, DOLLARS_PER_GIB_MONTH, KEPT_S = 0.005 / 1000, 0.023, 4 * HOUR_S
 BYTES, SEGMENTS = ("tide_ingester_archive_%s_total" % name for name in ("written_bytes", "segments_written"))
 
 
-def write(store, series, scrapes, end_s):
-    """Writes the scrapes before end_s, and waits for their upload."""
-    for before in range(0, scrapes, ROLLOUT_SCRAPES):
-        for count, seed in (series - series // 10, 1), (series // 10, 2 + before):
-            fleet = Fleet(count, scrapes, INTERVAL_S, end_s, seed=seed)
-            fleet.write(store, before=before, scrapes=min(ROLLOUT_SCRAPES, scrapes - before))
-    store.nodes[0].await_idle()
-
-
-def cpu_s_of_writes(store, *arguments):
+def cpu_s_of_writes(store, series, scrapes, end_s):
     before = store.probe.cpu_s()
-    write(store, *arguments)
+    write_with_rollouts(store, series, scrapes, INTERVAL_S, end_s)
     return store.probe.cpu_s() - before
 
 
@@ -62,30 +47,6 @@ def measure_requests(store, series, end_s, paced_s):
     return (requests + segments) * DAY_S / seconds, segments * DAY_S / seconds
 
 
-def count(store, end_s, span_s):
-    """Returns the samples of one metric in a time, or None while the answer may lack some."""
-    reply = store.nodes[0].get("/api/v1/query", query=f"sum(count_over_time({GAUGE}[{span_s}s]))", time=end_s)
-    return None if reply.status != 200 or "warnings" in reply.json() else reply.json()["data"]["result"][0]["value"][1]
-
-
-def measure_takeover(bench, store, end_s, span_s):
-    node = store.nodes[0]
-    node.await_idle()
-    newest, whole = count(store, end_s, 60), count(store, end_s, span_s)
-    store.kill()
-    shutil.rmtree(node.data_dir)
-    node.args += ["--set", "blocks.take_over=1"]
-    began = time.monotonic()
-    node.start()
-    wait_until(lambda: node.write(v1_series({"__name__": "new"}, [(end_s * 1000, 1.0)])).status == 204)
-    bench.record(store, "takeover: s to the first write", time.monotonic() - began)
-    bench.expect(store, "samples of the newest minute", wait_until(lambda: count(store, end_s, 60)), newest)
-    bench.record(store, "takeover: s to the newest minute", time.monotonic() - began)
-    node.await_idle()
-    bench.record(store, "takeover: CPU s", store.probe.cpu_s())
-    bench.expect(store, "replayed samples", count(store, end_s, span_s), whole)
-
-
 def run(bench, series=Size(1_000_000, 5000), scrapes=Size(120, 8), paced_s=630):
     for spec in bench.specs:
         end_s = int(time.time()) // INTERVAL_S * INTERVAL_S
@@ -104,4 +65,3 @@ def run(bench, series=Size(1_000_000, 5000), scrapes=Size(120, 8), paced_s=630):
             kept_gib = sample_bytes * series * KEPT_S / INTERVAL_S / 2**30
             dollars = segments_a_day * MONTH_DAYS * DOLLARS_PER_PUT + kept_gib * DOLLARS_PER_GIB_MONTH
             bench.record(store, "dollars a month", dollars)
-            measure_takeover(bench, store, end_s, scrapes * INTERVAL_S + 1)
