@@ -22,7 +22,7 @@ def selector(numbers):
 
 class Automata(unittest.TestCase):
     def setUp(self):
-        self.tide = tide = Tidemark()
+        self.tide = tide = Tidemark(config="shards: 1")  # Each shard compiles its own tombstones.
         group = MemoryGroup(f"automata-{tide.port}", MEMORY_BYTES)
         if group.path is None:
             self.skipTest("this test may not make a control group")
