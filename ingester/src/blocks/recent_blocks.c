@@ -4,6 +4,7 @@
 #include "blocks_state_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/idle.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/waiter.h"
@@ -123,7 +124,8 @@ static int64_t turn(void *context)
         return TIDE_WORKER_IDLE;
     if (room_bytes == 0) /* A migration may give it another store. */
         return tide_max_i64(round_ms(ingester), RETRY_MS);
-    tide_worker_sleep(recent->worker, GATHER_MS);
+    if (tide_idle_check() == 0)
+        tide_worker_sleep(recent->worker, GATHER_MS);
     found = find_blocks(ingester, room_bytes);
     (void)tide_waiter_set((struct tide_waiter){.check = check_stop, .context = recent});
     TIDE_MAP_EACH (struct recent_block, block, &found) {
@@ -155,6 +157,7 @@ enum tide_err tide__recent_blocks_start(struct tide_ingester *ingester)
     const enum tide_err err = tide_worker_new(turn, ingester, 1, &worker);
 
     ingester->blocks->recent.worker = worker;
+    tide_worker_watch(worker, "caches recent blocks");
     tide_worker_wake(worker);
     return err;
 }
