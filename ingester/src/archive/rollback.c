@@ -76,6 +76,7 @@ static enum tide_err read_totals(struct rollback_check *check, struct tide_inges
         const struct segment *last = &period->segments[period->count - 1];
         char name[TIDE__SEGMENT_NAME_BYTES];
 
+        atomic_store(&ingester->comparison_progress_ms, tide_clock_mono_ms());
         err = tide__period_summarize(&listing, period, diag);
         if (err == TIDE_OK && period->summarized_count < period->count)
             tide_log(TIDE_LOG_WARN, "ingester",

@@ -111,8 +111,10 @@ static enum tide_err renew_locked(struct replicas_check *check, struct tide_diag
         store == NULL ? TIDE_ERR_CONFLICT : tide__replicas_compare(ingester, store, &verdict, diag);
     if (err != TIDE_OK)
         return err;
-    if (check->first_try_ms == 0)
+    if (check->first_try_ms == 0) {
         check->first_try_ms = tide_clock_mono_ms();
+        atomic_store(&ingester->comparison_progress_ms, check->first_try_ms);
+    }
     if (verdict == REPLICAS_UNKNOWN && check->verdict == REPLICAS_UNKNOWN &&
         tide_clock_mono_ms() < check->first_try_ms + FIRST_WAIT_MS)
         return tide_diag_err(diag, TIDE_ERR_CONFLICT,

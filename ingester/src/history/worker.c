@@ -303,8 +303,9 @@ static enum tide_err visit(struct history_worker *worker, uint32_t id,
     atomic_store(&shard->seen_version, version);
     atomic_store(&shard->seen_verdict, atomic_load(&worker->replicas.version));
     err = step_locked(worker, &shard->writer, &cause);
-    if (err != TIDE_ERR_CONFLICT && err != TIDE_ERR_NOT_LEADER)
-        atomic_store(&ingester->is_compared[id], true);
+    if (err != TIDE_ERR_CONFLICT && err != TIDE_ERR_NOT_LEADER &&
+        !atomic_exchange(&ingester->is_compared[id], true) && err == TIDE_OK)
+        atomic_store(&ingester->comparison_progress_ms, tide_clock_mono_ms());
     if (err == TIDE_OK)
         atomic_store(&shard->writer.published_version, version);
     if (err == TIDE_OK || err == TIDE_ERR_DISK_FULL)

@@ -6,6 +6,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/code_probe.h"
 #include "tide/base/cond.h"
+#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
@@ -433,7 +434,9 @@ static bool awaits_comparison(struct tide_ingester *ingester, uint32_t shard)
     if (atomic_load(&ingester->comparison_ms[shard]) == 0)
         (void)atomic_compare_exchange_strong(&ingester->comparison_ms[shard], &unset_ms,
                                              tide_clock_mono_ms() + COMPARISON_WAIT_MS);
-    return tide_clock_mono_ms() < atomic_load(&ingester->comparison_ms[shard]) &&
+    return tide_clock_mono_ms() <
+               tide_max_i64(atomic_load(&ingester->comparison_ms[shard]),
+                            atomic_load(&ingester->comparison_progress_ms) + COMPARISON_WAIT_MS) &&
            ingester->has_archive(ingester);
 }
 

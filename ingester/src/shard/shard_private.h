@@ -421,6 +421,8 @@ struct tide_ingester {
     _Atomic bool is_compared[TIDE_SHARDS_MAX];
     /* Until when its reads wait for that, by tide_clock_mono_ms(). 0: none has come yet. */
     _Atomic int64_t comparison_ms[TIDE_SHARDS_MAX];
+    /* When those first comparisons have last got on, by the same clock. Reads then wait again. */
+    _Atomic int64_t comparison_progress_ms;
     /* When old samples were last applied, by tide_clock_mono_ms(); 0: never. Relaxed: a hint. */
     _Atomic int64_t backfill_ms;
     /* Retention has deleted so many in shards that this node leads. Relaxed: a statistic. */
