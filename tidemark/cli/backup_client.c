@@ -93,10 +93,11 @@ enum tide_err backup_client_post(struct backup_client *client, const char *path,
 static enum tide_err store_list(void *client, const struct tide_backup_listing *listing,
                                 struct tide_buf *out, struct tide_diag *diag)
 {
-    char path[128], shard[32] = "";
+    char path[128], shard[64] = "";
 
     if (listing->shard != TIDE_BACKUP_ALL_SHARDS)
-        snprintf(shard, sizeof(shard), "&shard=%" PRIu32, listing->shard);
+        snprintf(shard, sizeof(shard), "&shard=%" PRIu32 "&age_ms=%" PRId64, listing->shard,
+                 listing->age_ms);
     snprintf(path, sizeof(path), "/api/v1/admin/backup?flush=%s%s%s",
              listing->flushes ? "true" : "false", shard, listing->tenant.len > 0 ? "&tenant=" : "");
     return backup_client_post(client, path, listing->tenant, TIDE_SLICE("-"), out, diag);

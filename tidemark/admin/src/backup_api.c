@@ -230,11 +230,15 @@ static void handle_list(void *context, struct tide_http_exchange *x)
                                           .context = x};
     struct tide_buf body = {0};
     struct tide_diag diag = {""};
-    struct tide_slice flush;
+    struct tide_slice flush, age;
 
     enum tide_err err =
         shard_param(x, tide_shard_client_count(api->options.store.client), &listing.shard, &diag);
 
+    if (err == TIDE_OK && tide_http_param(x, "age_ms", &age) &&
+        (!tide_number_parse_i64(age, &listing.age_ms) || listing.age_ms < 0 ||
+         listing.age_ms > INT32_MAX))
+        err = tide_diag_err(&diag, TIDE_ERR_INVALID, "\"age_ms\" is not a number of milliseconds");
     if (tide_http_param(x, "flush", &flush))
         listing.flushes = !tide_slice_eq(flush, TIDE_SLICE("false"));
     if (err == TIDE_OK && tide_http_param(x, "tenant", &listing.tenant))

@@ -3,6 +3,7 @@
 #include "scrub_private.h"
 #include "verify_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
@@ -123,10 +124,14 @@ static enum tide_err manifest_refresh(struct backup *backup,
  * gets the manifest. Shards that were split off meanwhile are flushed, too. */
 static enum tide_err flush_shards(struct backup *backup, struct tide_diag *diag)
 {
+    const int64_t begun_ms = tide_clock_mono_ms();
     enum tide_err err = manifest_refresh(backup, NULL, diag);
 
     for (uint32_t i = 0; err == TIDE_OK && i < backup->result->manifest->shards; i++) {
-        err = list_shards(backup, (struct tide_backup_listing){.shard = i, .flushes = true}, diag);
+        const struct tide_backup_listing one = {
+            .shard = i, .flushes = true, .age_ms = tide_clock_mono_ms() - begun_ms};
+
+        err = list_shards(backup, one, diag);
         if (err == TIDE_OK && i + 1 == backup->result->manifest->shards)
             err = manifest_refresh(backup, NULL, diag);
     }

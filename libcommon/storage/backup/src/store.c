@@ -133,11 +133,10 @@ static enum tide_err list_shard(const struct store *store,
 
 /* Lists the shards of one version of the routing. */
 static enum tide_err list_shards(const struct store *store,
-                                 const struct tide_backup_listing *listing,
+                                 const struct tide_backup_listing *listing, int64_t begun_ms,
                                  struct tide_routing routing, struct tide_buf *out,
                                  struct tide_diag *diag)
 {
-    const int64_t begun_ms = tide_clock_mono_ms();
     uint64_t *incarnations;
     enum tide_err err = TIDE_OK;
 
@@ -169,13 +168,14 @@ static enum tide_err list_consistently(const struct store *store,
                                        struct tide_diag *diag)
 {
     const size_t start = out->len;
+    const int64_t begun_ms = tide_clock_mono_ms() - listing->age_ms;
 
     for (int attempt = 0; attempt < LISTINGS_MAX; attempt++) {
         const struct tide_routing before = tide_shard_client_routing(store->options.client);
         enum tide_err err;
 
         out->len = start;
-        err = list_shards(store, listing, before, out, diag);
+        err = list_shards(store, listing, begun_ms, before, out, diag);
         *routing = tide_shard_client_routing(store->options.client);
         if (err != TIDE_OK || listing->shard != TIDE_BACKUP_ALL_SHARDS ||
             routing->shard_count == before.shard_count)

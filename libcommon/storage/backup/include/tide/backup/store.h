@@ -22,6 +22,8 @@ struct tide_backup_listing {
     struct tide_slice tenant; /* Empty: all tenants. */
     uint32_t shard;           /* Or TIDE_BACKUP_ALL_SHARDS. */
     bool flushes;             /* Flushes the heads into blocks first, which may take minutes. */
+    /* The backup has begun so long ago. The flush awaits no later scrapes of HA replicas. */
+    int64_t age_ms;
     /* Ends the listing with TIDE_ERR_CANCELED if it returns true. May be NULL. */
     bool (*is_canceled)(void *context);
     void *context;
