@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "blocks/blocks_private.h"
+#include "blocks/blocks_state_private.h"
 #include "history/history_private.h"
 #include "support_ingester.h"
 #include "support_memory.h"
@@ -169,6 +169,22 @@ static void test_admission__the_memory_of_a_long_flush_is_no_overhead(void **sta
     assert_true(overhead_after_a_minute(store, &facts, 96) > before);
 }
 
+static void test_admission__a_slow_eviction_makes_nobody_stuck(void **)
+{
+    static struct tide_ingester ingester;
+    static struct blocks_state blocks;
+    const int64_t began_ms = tide_clock_mono_ms() - 50000;
+
+    ingester.blocks = &blocks;
+    pthread_mutex_init(&blocks.census.lock, NULL);
+    blocks.eviction.short_since_ms = began_ms - 1000;
+    blocks.eviction.run = (struct eviction_run){EVICT_ENDED, began_ms};
+    tide__eviction_passed(&ingester, false);
+    assert_false(tide__eviction_is_stuck(&ingester));
+    blocks.eviction.short_since_ms -= 40000;
+    assert_true(tide__eviction_is_stuck(&ingester));
+}
+
 /* Makes the memory nearly full, and has been so for a minute. A census takes a sudden rise for work
  * that will pass, and here no series would raise it further. */
 static void fill_memory(struct store *store)
@@ -297,6 +313,7 @@ int main(void)
         TEST(under_critical_pressure_a_busy_tenant_waits),
         cmocka_unit_test_setup_teardown(test_admission__the_memory_of_a_long_flush_is_no_overhead,
                                         setup, teardown),
+        cmocka_unit_test(test_admission__a_slow_eviction_makes_nobody_stuck),
         cmocka_unit_test_setup_teardown(
             test_admission__rules_wait_for_senders_once_something_is_refused, setup, teardown),
     };

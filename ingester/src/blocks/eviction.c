@@ -162,6 +162,10 @@ void tide__eviction_passed(struct tide_ingester *ingester, bool has_failed)
     if (has_failed && now_ms - eviction->run.began_ms < RETRY_MS)
         return;
     if (!has_failed) {
+        /* A slow eviction says nothing about the census, so its time makes nobody stuck. */
+        if (eviction->short_since_ms != 0)
+            eviction->short_since_ms +=
+                now_ms - tide_max_i64(eviction->run.began_ms, eviction->short_since_ms);
         eviction->ended_ms = now_ms;
         if (eviction->run.kind == EVICT_ALL)
             eviction->all_ended_ms = now_ms;
