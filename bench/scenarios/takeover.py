@@ -70,7 +70,7 @@ def measure_takeover(bench: Bench, store: Store, series: int, end_s: int, span_s
     bench.expect(store, "refused live requests", metrics[OUTCOME % "refused"], 0)
 
 
-def run(bench: Bench, series: int = SERIES, scrapes: int = SCRAPES, memory_mib: int = 1024) -> None:
+def run(bench: Bench, series: int = SERIES, scrapes: int = SCRAPES, memory_mib: int = 4096) -> None:
     for spec in bench.specs:
         end_s = int(time.time()) // INTERVAL_S * INTERVAL_S
         with (
