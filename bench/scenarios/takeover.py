@@ -50,7 +50,7 @@ def measure_takeover(bench: Bench, store: Store, series: int, end_s: int, span_s
     shutil.rmtree(node.data_dir)
     node.args += ["--set", "blocks.take_over=1"]
     began = time.monotonic()
-    node.start()
+    store.start()
     bench.record(store, "s to the start", time.monotonic() - began)
     command = live.command(store, rate=live.series // INTERVAL_S)
     with (
