@@ -105,6 +105,20 @@ class Otlp(unittest.TestCase):
         metadata = self.tide.get("/api/v1/metadata", metric="path_0_bytes_total").json()["data"]
         self.assertEqual(metadata, {"path_0_bytes_total": [{"type": "counter", "help": "Its help.", "unit": "By"}]})
 
+    def test_known_series_are_found_in_any_order_of_fields(self):
+        def data_first(second, name="ordered", unit="s"):
+            data = field_bytes(5, field_bytes(1, number(float(second - NOW), second)))
+            return request(data + field_bytes(3, unit) + field_bytes(2, "Its help.") + field_bytes(1, name))
+
+        with Tidemark(config="self_scrape: {interval: 0s}\n") as tide:
+            with_labels = []
+            for body in data_first(NOW - 2), data_first(NOW - 1), data_first(NOW, unit="By"), data_first(NOW, "other"):
+                self.assertEqual(tide.request("POST", PATH, body, {"Content-Type": PROTOBUF}).status, 200)
+                with_labels.append(tide.metrics()["tide_distributor_series_with_labels_total"])
+            self.assertEqual([count - with_labels[0] for count in with_labels], [0, 0, 1, 2])
+            found = {s["metric"]["__name__"]: s["value"][1] for s in tide.query('{__name__=~"o.*"}', NOW)}
+            self.assertEqual(found, {"ordered_seconds": "-1", "ordered_bytes": "0", "other_seconds": "0"})
+
     def test_senders_without_an_instance_id_do_not_mix(self):
         pod = {"k8s.namespace.name": "n", "host.name": "node", "container.id": "changes"}
         instances = {

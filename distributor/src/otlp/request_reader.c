@@ -71,16 +71,11 @@ struct data_header {
     uint32_t point_count;
 };
 
-/* Reads what a metric says apart from its data points. The bytes before the data name the metric.
- * If something follows the data, all bytes do: then each request has other keys, which costs time
- * but never mixes up metrics. */
+/* Reads what a metric says apart from its data points. */
 static bool read_metric_header(struct tide_wire *m, struct metric_data *data,
-                               struct data_header *header, struct tide_slice *naming)
+                               struct data_header *header)
 {
-    const uint8_t *start = m->at, *end = m->at;
-
     while (m->at < m->end) {
-        const uint8_t *at = m->at;
         uint32_t tag;
         bool ok = tide_wire_tag(m, &tag);
 
@@ -103,17 +98,13 @@ static bool read_metric_header(struct tide_wire *m, struct metric_data *data,
         case TIDE_WIRE_TAG(SUMMARY, TIDE_WIRE_BYTES):
             data->kind = (enum metric_kind)TIDE_WIRE_FIELD(tag);
             ok = tide_wire_bytes(m, &header->message);
-            end = at;
             break;
         default:
             ok = tide_wire_skip(m, tag);
         }
         if (!ok)
             return false;
-        if (data->kind != 0 && TIDE_WIRE_FIELD(tag) <= 3)
-            end = m->end;
     }
-    *naming = (struct tide_slice){start, (size_t)(end - start)};
     return true;
 }
 
@@ -182,12 +173,11 @@ static enum tide_err read_metric(struct tide_otlp_reader *r, struct tide_slice r
     struct tide_wire m = tide_wire_of(record);
     struct metric_data data = {.metric = *scope};
     struct data_header header = {0};
-    struct tide_slice naming;
     const char *fault;
     uint64_t seed;
     enum tide_err err = TIDE_OK;
 
-    if (!read_metric_header(&m, &data, &header, &naming))
+    if (!read_metric_header(&m, &data, &header))
         return malformed(m.why, diag);
     m = tide_wire_of(header.message);
     if (!read_data_header(&m, &header))
@@ -201,7 +191,9 @@ static enum tide_err read_metric(struct tide_otlp_reader *r, struct tide_slice r
         return TIDE_OK;
     }
     seed = scope->key.lo + 8 * (uint64_t)data.kind + header.temporality;
-    data.metric.key = tide_hash128(naming, header.is_monotonic != 0 ? ~seed : seed);
+    /* Each field is hashed alone, because the Collector writes the data points between them. */
+    seed = tide_hash64(data.metric.unit, header.is_monotonic != 0 ? ~seed : seed);
+    data.metric.key = tide_hash128(data.metric.name, tide_hash64(data.metric.help, seed));
     data.metric.key.hi ^= scope->key.hi;
     if (r->sink->metric != NULL)
         err = r->sink->metric(r->sink->context, &data.metric);
