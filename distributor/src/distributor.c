@@ -110,6 +110,8 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
     if (err == TIDE_OK)
         err = tide__ref_cache_new(options->cache_series_max, &distributor->cache);
     if (err == TIDE_OK)
+        tide__ref_cache_spare_reserve(distributor->cache);
+    if (err == TIDE_OK)
         err = tide__stagers_new(
             &(struct tide__stage_options){.cache = distributor->cache,
                                           .identity_seed = options->identity_seed,

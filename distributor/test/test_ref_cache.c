@@ -203,6 +203,27 @@ static void test_ref_cache__grows_only_within_the_memory_budget(void **state)
     tide_memory_budget_set(&(struct tide_memory_budget_options){0});
 }
 
+static uint64_t most_resident(void)
+{
+    return 700000;
+}
+
+static void test_ref_cache__leaves_the_reserve_to_new_series(void **)
+{
+    struct tide_ref_cache *cache;
+
+    tide_memory_budget_set(&(struct tide_memory_budget_options){
+        .capacity_bytes = 1200000, .write_limit_bytes = 1000000, .measure = most_resident});
+    tide_memory_budget_tick(0);
+    assert_int_equal(tide__ref_cache_new(1u << 20, &cache), TIDE_OK);
+    tide__ref_cache_spare_reserve(cache);
+    for (uint32_t n = 0; n < 50000; n++)
+        tide__ref_cache_put(cache, key(n), 0, n);
+    assert_in_range(tide__ref_cache_bytes(cache), 25000, 50000);
+    tide__ref_cache_free(cache);
+    tide_memory_budget_set(&(struct tide_memory_budget_options){0});
+}
+
 static void test_ref_cache__forgets_what_nobody_looks_up(void **state)
 {
     struct tide_ref_cache *cache;
@@ -294,6 +315,7 @@ int main(void)
         cmocka_unit_test(test_ref_cache__grows_while_a_reader_takes_long),
         cmocka_unit_test(test_ref_cache__works_on_without_memory_to_grow),
         cmocka_unit_test(test_ref_cache__grows_only_within_the_memory_budget),
+        cmocka_unit_test(test_ref_cache__leaves_the_reserve_to_new_series),
         cmocka_unit_test(test_ref_cache__forgets_what_nobody_looks_up),
         cmocka_unit_test(test_ref_cache__readers_see_whole_entries_while_it_fills),
     };

@@ -43,6 +43,7 @@ struct tide_ref_cache {
     pthread_mutex_t insert_lock; /* One inserter at a time. */
     size_t count;
     size_t count_max;
+    bool spares_reserve;
     uint64_t draw_count;
 };
 
@@ -98,6 +99,11 @@ enum tide_err tide__ref_cache_new(uint32_t series_max, struct tide_ref_cache **o
     pthread_mutex_init(&cache->insert_lock, NULL);
     *out = cache;
     return TIDE_OK;
+}
+
+void tide__ref_cache_spare_reserve(struct tide_ref_cache *cache)
+{
+    cache->spares_reserve = true;
 }
 
 void tide__ref_cache_free(struct tide_ref_cache *cache)
@@ -224,13 +230,23 @@ static void replace_locked(struct tide_ref_cache *cache, size_t slot_count, enum
     cache->count = count;
 }
 
+/* Returns whether so many more bytes would reach into the reserve for new series. */
+static bool takes_reserve(uint64_t bytes)
+{
+    const struct tide_memory_decision memory = tide_memory_budget_decision();
+
+    return memory.write_limit_bytes > 0 &&
+           memory.pinned_bytes + bytes > memory.write_limit_bytes / 100 * TIDE_MEMORY_HIGH_PERCENT;
+}
+
 /* Doubles the table if the process has room for that. */
 static void grow_locked(struct tide_ref_cache *cache)
 {
     const struct table *table = table_of(cache);
     const size_t doubled = (table->mask + 1) * 2;
+    const uint64_t bytes = doubled * sizeof(table->slots[0]);
 
-    if (doubled * sizeof(table->slots[0]) <= tide_memory_room()) {
+    if (bytes <= tide_memory_room() && !(cache->spares_reserve && takes_reserve(bytes))) {
         TIDE_CODE_PROBE("references: the cache grows");
         replace_locked(cache, doubled, KEEP_ALL);
     }

@@ -25,6 +25,9 @@ struct tide_ref_cache;
  * for a larger table. */
 TIDE_CHECK_RESULT enum tide_err tide__ref_cache_new(uint32_t series_max,
                                                     struct tide_ref_cache **out);
+/* Keeps a cache that outlives its requests from growing into the reserve for new series. A miss
+ * only costs time, but a series without room is refused. Call it before the cache is used. */
+void tide__ref_cache_spare_reserve(struct tide_ref_cache *cache);
 void tide__ref_cache_free(struct tide_ref_cache *cache);
 
 void tide__ref_cache_begin(struct tide_ref_cache *cache);
