@@ -289,9 +289,12 @@ static int64_t complete_before(const struct upload_note *note)
 static void find_gaps(const struct uploader *uploader, struct shard_state *state,
                       const struct exposure *exposure, struct upload_note *note)
 {
-    const bool is_published = tide__history_is_published(uploader->ingester, note->shard);
+    /* It is read after the exposure, so it has each flush that has closed a gap there. */
+    const struct coverage coverage = tide__state_coverage(state);
 
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
+        const bool is_published = tide__history_has_flush(uploader->ingester, note->shard, signal,
+                                                          coverage.of[signal].index);
         struct backlog backlog;
 
         tide__backlog_copy(state, signal, false, &backlog);

@@ -442,6 +442,8 @@ struct manifest_writer {
     /* The value of tide_ingester.history_versions when the last manifest was made. */
     _Atomic uint32_t published_version;
     _Atomic uint32_t published_child; /* The last child that a manifest of this process has had. */
+    /* For each signal, the index of the last flush in the coverage of that manifest. */
+    _Atomic uint64_t published_flushes[TIDE_SIGNALS];
 
     pthread_mutex_t lock; /* Level 0 in docs/design/locks.md. Guards the rest. */
     /* Until then, by tide_clock_mono_ms(), earlier manifests are not kept: a purge has asked for
@@ -680,8 +682,10 @@ enum writer_role tide__history_role(struct tide_ingester *ingester, uint32_t sha
 /* Returns whether this node has stored a manifest of a shard from after its last split, if any. */
 bool tide__history_has_split(struct tide_ingester *ingester, uint32_t shard,
                              const struct shard_state *state);
-/* Returns whether the manifests have all changes of a shard that this node leads. */
-bool tide__history_is_published(struct tide_ingester *ingester, uint32_t shard);
+/* Returns whether the manifests of a shard that this node leads have the flush with an index as the
+ * last one that covers records of a signal. */
+bool tide__history_has_flush(struct tide_ingester *ingester, uint32_t shard,
+                             enum tide_signal_id signal, uint64_t index);
 /* Returns whether a shard may not add blocks, as far as that is known. */
 bool tide__history_is_blocked(struct tide_ingester *ingester, uint32_t shard);
 /* Returns whether a shard refuses writes, and has found the store released. */

@@ -315,6 +315,8 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
         return err;
     }
     atomic_store(&writer->published_child, changes->last_child);
+    for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
+        atomic_store(&writer->published_flushes[signal], changes->coverage.of[signal].index);
     if (description.len > 0) {
         writer->snapshot_number = id.number;
         writer->snapshot_bytes = bytes;
