@@ -88,7 +88,7 @@ void cluster_provide_file(const char *name, const char *text)
     files[file_count++].text = text;
 }
 
-void cluster_change_setting(const char *setting)
+void cluster_request_setting(const char *setting)
 {
     const int64_t deadline_us = sim_now() + RECOVERY_US_MAX;
 
@@ -102,6 +102,11 @@ void cluster_change_setting(const char *setting)
             sim_fail("%s cannot be set", setting);
         sim_sleep(SIM_SECOND);
     }
+}
+
+void cluster_change_setting(const char *setting)
+{
+    cluster_request_setting(setting);
     cluster_await_stable();
 }
 

@@ -37,6 +37,8 @@ void cluster_add_gateway_role(const char *role);
 void cluster_provide_file(const char *name, const char *text);
 /* Changes a setting of a running cluster, and of the processes that start from now on. */
 void cluster_change_setting(const char *setting);
+/* Does the same, but does not wait until the cluster is stable. */
+void cluster_request_setting(const char *setting);
 /* Appends the options for the configured keys that begin with a prefix. */
 void cluster_append_settings(const char *prefix, struct tide_buf *out);
 /* Starts the gateway and at least three ingesters, and waits until they are stable. One ingester

@@ -9,6 +9,8 @@
 
 #include "cluster.h"
 #include "faults.h"
+#include "invariants.h"
+#include "manifests.h"
 #include "queries.h"
 #include "requests.h"
 #include "scenarios.h"
@@ -24,11 +26,15 @@
 #include <inttypes.h>
 
 #define CRASHES 12
+/* A migration and the work beside it have fewer kinds of steps. */
+#define KINDS_MAX 64
 #define FILLER_SAMPLES 1000
 /* If no new kind of step comes within this time, the process crashes all the same. */
 #define WAIT_US (4 * SIM_SECOND)
+/* After so long without a new kind of step, a migration has none left. */
+#define QUIET_US (20 * SIM_SECOND)
 
-static uint64_t crashed_kinds[CRASHES];
+static uint64_t crashed_kinds[KINDS_MAX];
 static size_t crashed_count;
 static struct client *steady, *wide;
 static struct sim_machine *victim;
@@ -53,7 +59,7 @@ static bool is_crash_point(const char *name, bool is_removal)
     for (size_t i = 0; i < crashed_count; i++)
         if (crashed_kinds[i] == kind)
             return false;
-    if (strstr(name, ".tmp") != NULL)
+    if (strstr(name, ".tmp") != NULL || crashed_count == KINDS_MAX)
         return false;
     sim_log("crash after the %s of %s", is_removal ? "removal" : "creation", name);
     crashed_kinds[crashed_count++] = kind;
@@ -174,4 +180,69 @@ void crash_points_run(void)
     is_over = true;
     cluster_await_stable();
     scenario_check_all();
+}
+
+/* ---- A migration ---- */
+
+/* Lets some steps of each kind pass, so that a crash also comes in the middle of the copies. */
+static bool is_step_of_migration(const char *name, bool is_removal)
+{
+    return !sim_one_in(3) && is_crash_point(name, is_removal);
+}
+
+/* The writer of the object is not known, so all stop before it hears of its success. */
+static void pause_all_after_write(const char *key)
+{
+    if (!is_step_of_migration(key, false))
+        return;
+    for (int i = 0; i < ingester_count; i++)
+        sim_machines[i].is_paused = true;
+}
+
+static void watch_steps(bool is_on)
+{
+    invariants_watch_writes(is_on ? pause_all_after_write : NULL);
+    for (int i = 0; i < ingester_count; i++)
+        sim_machines[i].pauses_after = is_on ? is_step_of_migration : NULL;
+}
+
+/* Kills the ingesters that a step has paused, and starts them again. Returns whether there were
+ * any. */
+static bool crash_paused(void)
+{
+    bool has_crashed = false;
+
+    for (int i = 0; i < ingester_count; i++) {
+        struct sim_machine *machine = &sim_machines[i];
+
+        if (!machine->is_paused)
+            continue;
+        cluster_stop(machine, sim_one_in(3) ? sim_power_off : sim_kill);
+        machine->is_paused = false;
+        cluster_start(machine);
+        has_crashed = true;
+    }
+    return has_crashed;
+}
+
+void crash_points_migrate(void)
+{
+    int64_t crashed_us;
+
+    requests_expect_service(false);
+    stores_begin_tiering();
+    watch_steps(true);
+    /* The first manifest says that all blocks are copied, and the old copies go after it. */
+    for (crashed_us = sim_now();
+         newest_manifests[0].id.number == 0 || sim_now() - crashed_us < QUIET_US;
+         sim_sleep(10 * SIM_MS)) {
+        if (crash_paused())
+            crashed_us = sim_now();
+        if (sim_now() - crashed_us > RECOVERY_US_MAX)
+            sim_fail("the migration does not end");
+    }
+    watch_steps(false);
+    (void)crash_paused();
+    cluster_await_stable();
+    requests_expect_service(true);
 }

@@ -1,6 +1,7 @@
 #include "history.h"
 
 #include "cluster.h"
+#include "crash_points.h"
 #include "disasters.h"
 #include "faults.h"
 #include "manifests.h"
@@ -45,10 +46,10 @@ static void add_clients(void)
     workload_add(dashboards, 0, 3);
 }
 
-static void create(int ingesters)
+static void create_with(void (*configure_stores)(void), int ingesters)
 {
     deletion_delay_us = (sim_one_in(2) ? 4 : 48) * SIM_HOUR;
-    stores_configure();
+    configure_stores();
     cluster_configure("shards=%" PRId64, sim_between(1, 2));
     cluster_configure("blocks.deletion_delay=%" PRId64 "h", deletion_delay_us / SIM_HOUR);
     cluster_configure("blocks.downsample=%s", sim_one_in(2) ? "true" : "false");
@@ -65,6 +66,11 @@ static void create(int ingesters)
     cluster_create(ingesters, false);
     add_clients();
     workloads_start();
+}
+
+static void create(int ingesters)
+{
+    create_with(stores_configure, ingesters);
 }
 
 static int random_size(void)
@@ -130,6 +136,26 @@ void history_recover(void)
 {
     create(sim_one_in(3) ? 4 : 3);
     live_through(disasters_recover);
+}
+
+/* The blocks that migrate are live, marked, shared by a split, and under tombstones. */
+void history_migration(void)
+{
+    create_with(stores_configure_before_tiering, random_size());
+    model_set_deletion_delay(deletion_delay_us);
+    cluster_compact();
+    workload_await_deletions();
+    cluster_compact();
+    if (!cluster_is_single() && sim_one_in(2))
+        faults_split();
+    crash_points_migrate();
+    workload_verify();
+    begin_checks();
+    if (sim_one_in(2))
+        operations_undelete();
+    if (sim_one_in(2))
+        disasters_lose_all_disks();
+    check_all();
 }
 
 /* ---- Two versions ---- */

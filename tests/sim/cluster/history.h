@@ -8,6 +8,7 @@ void history_all_disks_lost(void);
 void history_rollback(void);
 void history_clone(void);
 void history_recover(void);
+void history_migration(void);
 void history_upgrade(void);
 
 #endif

@@ -3,6 +3,7 @@
 #include "catalogs.h"
 #include "cluster.h"
 #include "manifests.h"
+#include "stores.h"
 
 #include "tide/base/assert.h"
 
@@ -14,6 +15,7 @@ struct known_block {
     bool is_garbage;
 };
 static struct tide_map known_blocks;
+static void (*watcher)(const char *key);
 static int writer_network = NETWORK_ORIGINAL;
 static int64_t fenced_us; /* By this time, the old writer has found out about the last takeover. */
 
@@ -22,10 +24,11 @@ static bool has_prefix(const struct sim_object *object, const char *prefix)
     return strncmp(strchr(object->key, '/') + 1, prefix, strlen(prefix)) == 0;
 }
 
-/* A backup has manifests, too, but other rules. Its workload checks it by restoring it. */
-static bool is_of_backup(const struct sim_object *object)
+/* A backup has manifests, too, but other rules. Its workload checks it by restoring it. Nor does
+ * the bucket count from which a migration comes. */
+static bool is_of_other_bucket(const struct sim_object *object)
 {
-    return strncmp(object->key, "backups/", strlen("backups/")) == 0;
+    return strncmp(object->key, STORES_BUCKET "/", strlen(STORES_BUCKET "/")) != 0;
 }
 
 /* ---- Writes ---- */
@@ -68,8 +71,10 @@ static void check_write(const struct sim_object *object, const struct tide_buf *
 {
     struct manifest_id id;
 
-    if (is_of_backup(object))
+    if (is_of_other_bucket(object))
         return;
+    if (watcher != NULL)
+        watcher(object->key);
     if (object->network == NETWORK_READER)
         sim_fail("the reader has written %s", object->key);
     if (writer_network != INVARIANTS_ANY_WRITER && object->network != writer_network &&
@@ -109,7 +114,7 @@ static void check_deletion(const struct sim_object *object, int network)
     const bool is_manifest = manifests_parse_key(object->key, &id);
     const bool is_own_upload = object->network == network && known == NULL && !is_manifest;
 
-    if (is_of_backup(object))
+    if (is_of_other_bucket(object))
         return;
     if (writer_network != INVARIANTS_ANY_WRITER && network != writer_network && !is_own_upload)
         sim_fail("%s is deleted by a copy that is not the writer", object->key);
@@ -133,6 +138,11 @@ void invariants_begin(void)
     static const struct sim_s3_observer observer = {check_write, check_deletion};
 
     sim_s3_observe(&observer);
+}
+
+void invariants_watch_writes(void (*written)(const char *key))
+{
+    watcher = written;
 }
 
 void invariants_expect_writer(int network)

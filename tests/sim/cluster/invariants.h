@@ -13,6 +13,8 @@
 #include "os/os.h"
 
 void invariants_begin(void);
+/* Also shows each write into the store to a function, which must not wait. NULL ends that. */
+void invariants_watch_writes(void (*written)(const char *key));
 /* Sets the network of the only installation that may change the buckets. During a takeover, the
  * last requests of the old writer may still arrive, so there any may. */
 #define INVARIANTS_ANY_WRITER (-1)

@@ -377,6 +377,7 @@ const struct scenario scenarios[] = {
     {"rollback", history_rollback, .weight = 5},
     {"clone", history_clone, .weight = 2},
     {"recover", history_recover, .weight = 4},
+    {"migration", history_migration, .weight = 2},
     {"upgrade", history_upgrade, .weight = 2},
     {"slow-disks", timing_slow_disks, .has_real_sizes = true},
     {"rolling-restart", timing_rolling_restart, .has_real_sizes = true},

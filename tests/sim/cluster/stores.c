@@ -3,6 +3,7 @@
 #include "cluster.h"
 #include "faults.h"
 #include "invariants.h"
+#include "swarm.h"
 #include "workload.h"
 
 #include "tide/base/assert.h"
@@ -15,6 +16,12 @@
 
 static bool has_bucket, has_tiering;
 
+static void configure_server(const char *section)
+{
+    cluster_configure("%s.s3.endpoint=" SIM_S3_ENDPOINT, section);
+    cluster_configure("%s.s3.path_style=true", section);
+}
+
 void stores_configure(void)
 {
     has_tiering = sim_one_in(3);
@@ -25,8 +32,23 @@ void stores_configure(void)
     if (sim_one_in(2))
         cluster_configure("blocks.archive_interval=1s");
     cluster_configure("%s.store=s3://" STORES_BUCKET, section);
-    cluster_configure("%s.s3.endpoint=" SIM_S3_ENDPOINT, section);
-    cluster_configure("%s.s3.path_style=true", section);
+    configure_server(section);
+}
+
+void stores_configure_before_tiering(void)
+{
+    invariants_begin();
+    configure_server("tiering");
+    if (!swarm_is_on("a bucket before tiering", 50))
+        return;
+    cluster_configure("blocks.store=s3://previous");
+    configure_server("blocks");
+}
+
+void stores_begin_tiering(void)
+{
+    has_bucket = has_tiering = true;
+    cluster_request_setting("tiering.store=s3://" STORES_BUCKET);
 }
 
 bool stores_have_bucket(void)

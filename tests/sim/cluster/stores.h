@@ -8,6 +8,10 @@
 
 /* Configures it as blocks.store or as tiering.store, before the cluster is created. */
 void stores_configure(void);
+/* Configures another store in its place: the disks, or another bucket. */
+void stores_configure_before_tiering(void);
+/* Makes the bucket tiering.store of a running installation, and does not wait for the migration. */
+void stores_begin_tiering(void);
 bool stores_have_bucket(void);
 bool stores_have_tiering(void);
 /* Flushes and compacts, and tells the model that the bucket alone has all that was acknowledged
