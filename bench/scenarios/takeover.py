@@ -3,8 +3,6 @@
 A fleet sends --scrapes at full speed into a process with a memory limit. A rollout replaces a tenth of the series every
 ten minutes of its time. Then the process is killed, and one with an empty disk and the same limit takes the store
 over, while the fleet goes on at its real pace. Memory is the highest anonymous memory, so mapped files do not count.
-A replay begins with what was uploaded in the last ten minutes. Here that is most of the archive, which is the worst
-case for the newest minute.
 
 Control groups need root. Without them the processes have no limit, and the figure `limit, MiB` is 0."""
 

@@ -6,6 +6,7 @@ import itertools
 import json
 import os
 import pathlib
+import random
 import re
 import shutil
 import signal
@@ -871,6 +872,36 @@ class Bucket(Case):
         node.await_idle()
         self.assertEqual(warnings(NOW_MS + 5000), [])
         self.assertEqual([counts(node, NOW_MS + ms) for ms in (0, 5000, 10000, 20000)], [ALL] * 4)
+
+    def test_the_newest_minutes_answer_before_the_rest_of_their_period(self):
+        def answer(ms):
+            return node.get("/api/v1/query", "a", query="count(m)", time=ms / 1000).json()
+
+        def refuse_older_records(client, request, ask):
+            is_beyond_header = not request.headers.get("range", "bytes=0-").startswith("bytes=0-")
+            return refuse(largest.path if is_beyond_header else "^$")(client, request, ask)
+
+        node = self.start()
+        for ms in EARLIER_MS - 60000, EARLIER_MS - 50000:
+            write(node, ms)
+            node.await_idle()
+        # This segment is too large to be read with its header, and has no definitions.
+        noise = random.Random(1)
+        samples = [(EARLIER_MS - 40000 + n, noise.random()) for n in range(30000)]
+        self.assertEqual(node.write(v1_series({"__name__": "m", "n": "0"}, samples), tenant="a").status, 204)
+        node.await_idle()
+        write(node, NOW_MS)
+        node.await_idle()
+        node.kill()
+        largest = max(self.proxy.seen("PUT"), key=lambda request: len(request.body))
+        self.proxy.always["GET"] = refuse_older_records
+        node = self.start(args=history.take_over())
+        eventually(lambda: self.assertNotIn("warnings", answer(NOW_MS)))
+        self.assertEqual(counts(node, NOW_MS), ALL)
+        self.assertIn(WARNING, answer(EARLIER_MS)["warnings"][0])
+        self.proxy.always.clear()
+        node.await_idle()
+        self.assertEqual(len(values(node, 'm{n="0"}[1h]', NOW_MS)), len(samples) + 3)
 
     def expect_refusals_without_retries(self, node):
         """These responses have no place for a warning. While they waited, other queries would have no thread."""

@@ -121,6 +121,8 @@ struct period {
     struct tide_arena *arena; /* Holds the summary. */
     bool is_deleted;          /* Garbage collection has deleted it since the listing. */
     struct loss loss;
+    /* Its segments before the tail, with their own summary. NULL: all segments are in the tail. */
+    struct period *older;
 };
 
 /* All zeros is an empty one. */
@@ -146,6 +148,15 @@ TIDE_CHECK_RESULT enum tide_err tide__period_summarize(const struct archive_list
                                                        struct tide_diag *diag);
 TIDE_CHECK_RESULT enum tide_err tide__listing_summarize(struct archive_listing *listing,
                                                         struct tide_diag *diag);
+
+/* Finds the tail of a summarized period: its segments from the first one that has an item after
+ * since_ms. A failure only makes the tail longer, so the rest of a replay does not wait for it. */
+void tide__period_find_tail(const struct archive_listing *listing, struct period *period,
+                            int64_t since_ms);
+/* Returns a period that has only the segments of the tail, which may be none. It borrows all. */
+struct period tide__period_tail(const struct period *period);
+/* Returns the time of the newest item in a summary, or INT64_MIN. summary may be NULL. */
+int64_t tide__summary_newest_ms(const Archive__Header *summary);
 
 /* Returns whether the summary of a later period says that this one has ended. */
 bool tide__period_has_ended(const struct archive_listing *listing, const struct period *period);

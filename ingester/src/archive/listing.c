@@ -35,11 +35,20 @@ static const struct segment *last_of(const struct period *period)
 
 /* ---- Listing ---- */
 
+static void forget_tail(struct period *period)
+{
+    if (period->older != NULL)
+        tide_arena_free(period->older->arena);
+    tide_mem_free(period->older);
+    period->older = NULL;
+}
+
 void tide__listing_deinit(struct archive_listing *listing)
 {
     for (size_t i = 0; i < listing->count; i++) {
         tide_arena_free(listing->periods[i].arena);
         tide_arena_free(listing->periods[i].loss.arena);
+        forget_tail(&listing->periods[i]);
     }
     tide_mem_free(listing->periods);
     tide_mem_free(listing->segments);
@@ -179,6 +188,64 @@ enum tide_err tide__listing_summarize(struct archive_listing *listing, struct ti
     for (size_t i = 0; err == TIDE_OK && i < listing->count; i++)
         err = tide__period_summarize(listing, &listing->periods[i], diag);
     return err;
+}
+
+/* ---- Tails ---- */
+
+int64_t tide__summary_newest_ms(const Archive__Header *summary)
+{
+    int64_t newest_ms = INT64_MIN;
+
+    for (size_t i = 0; summary != NULL && i < summary->n_totals; i++)
+        newest_ms =
+            tide_max_i64(newest_ms, tide__extent_from_message(summary->totals[i]).times.max_ms);
+    return newest_ms;
+}
+
+/* Takes over a first part of a period, as far as its summary goes. */
+static enum tide_err keep_older(struct period *period, struct period part)
+{
+    forget_tail(period);
+    period->older = tide_mem_alloc(sizeof(part));
+    if (period->older == NULL) {
+        tide_arena_free(part.arena);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    part.count = part.summarized_count;
+    *period->older = part;
+    return TIDE_OK;
+}
+
+/* The newest item can only rise from header to header, so they are bisected. */
+void tide__period_find_tail(const struct archive_listing *listing, struct period *period,
+                            int64_t since_ms)
+{
+    size_t low = 0, high = period->summarized_count;
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && low < high) {
+        const size_t count = high - (high - low) / 2;
+        struct period part = {.id = period->id, .segments = period->segments, .count = count};
+
+        err = tide__period_summarize(listing, &part, NULL);
+        if (part.summary != NULL && tide__summary_newest_ms(part.summary) <= since_ms) {
+            err = keep_older(period, part);
+            low = count;
+        } else {
+            tide_arena_free(part.arena);
+            high = count - 1;
+        }
+    }
+}
+
+struct period tide__period_tail(const struct period *period)
+{
+    const size_t older_count = period->older == NULL ? 0 : period->older->count;
+
+    return (struct period){.id = period->id,
+                           .segments = period->segments + older_count,
+                           .count = period->count - older_count,
+                           .summary = period->summary};
 }
 
 /* ---- What is missing ---- */

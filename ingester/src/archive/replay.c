@@ -2,8 +2,8 @@
  *
  * A writer replays what one listing has, and is then done. A reader lists again and again.
  *
- * The newest periods come first, because they show the accident, and alerts need them. The others
- * follow from the oldest on. That order matters only for items that replace others, so if there
+ * The newest items come first, because they show the accident, and alerts need them: the tails of
+ * the recent periods, and then the rest of these. The other periods follow from the oldest on. That order matters only for items that replace others, so if there
  * were any, the newest periods are replayed once more at the end. */
 #include "archive_parts_private.h"
 
@@ -13,6 +13,7 @@
 #include "tide/base/code_probe.h"
 #include "tide/base/idle.h"
 #include "tide/base/integer.h"
+#include "tide/base/knobs.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -178,6 +179,29 @@ static enum tide_err find_targets(struct replayer *replayer)
 
 /* ---- The listing ---- */
 
+static bool is_recent(const struct archive_listing *listing, const struct period *period)
+{
+    return period->summary != NULL &&
+           period->summary->taken_ms >=
+               tide_max_i64(tide__listing_newest_ms(listing), 0) - RECENT_MS;
+}
+
+static void find_tails(struct archive_listing *listing)
+{
+    int64_t newest_ms = 0;
+
+    for (size_t i = 0; i < listing->count; i++)
+        if (is_recent(listing, &listing->periods[i]))
+            newest_ms =
+                tide_max_i64(newest_ms, tide__summary_newest_ms(listing->periods[i].summary));
+    /* One sender whose clock is ahead must not leave the others out. */
+    newest_ms = tide_min_i64(newest_ms, tide_max_i64(tide__listing_newest_ms(listing), 0));
+    for (size_t i = 0; i < listing->count; i++)
+        if (is_recent(listing, &listing->periods[i]))
+            tide__period_find_tail(listing, &listing->periods[i],
+                                   newest_ms - tide_knobs.archive_tail_ms);
+}
+
 static enum tide_err update_listing(struct replayer *replayer, struct tide_diag *diag)
 {
     const uint64_t generation = tide_objects_generation(replayer->ingester->options.objects);
@@ -195,6 +219,8 @@ static enum tide_err update_listing(struct replayer *replayer, struct tide_diag 
     err = store == NULL ? TIDE_OK : tide__listing_update(&replayer->listing, store, diag);
     if (err == TIDE_OK)
         err = tide__listing_summarize(&replayer->listing, diag);
+    if (err == TIDE_OK && !is_reader) /* A reader would read those headers for each listing. */
+        find_tails(&replayer->listing);
     if (err != TIDE_OK) {
         replayer->listing_ms = 0;
         return err;
@@ -277,39 +303,46 @@ static bool is_pending(const struct replayer *replayer, const struct period *per
     return false;
 }
 
-static bool is_recent(const struct archive_listing *listing, const struct period *period)
-{
-    return period->summary != NULL &&
-           period->summary->taken_ms >=
-               tide_max_i64(tide__listing_newest_ms(listing), 0) - RECENT_MS;
-}
+/* What is replayed next. */
+struct choice {
+    const struct period *period; /* NULL: nothing. */
+    uint32_t first_number;       /* Of the segments before this one, only definitions are read. */
+};
 
-/* Returns the period that is replayed next, or NULL. */
-static const struct period *choose_period(const struct replayer *replayer, uint8_t signals)
+static struct choice choose(const struct replayer *replayer, uint8_t signals)
 {
     const struct archive_listing *listing = &replayer->listing;
 
     for (size_t i = listing->count; i-- > 0;) {
+        const struct period *period = &listing->periods[i], tail = tide__period_tail(period);
+
+        if (is_recent(listing, period) && is_pending(replayer, &tail, signals, true))
+            return (struct choice){period, period->older == NULL ? 0 : tail.segments->number};
+    }
+    for (size_t i = listing->count; i-- > 0;) {
         const struct period *period = &listing->periods[i];
 
         if (is_recent(listing, period) && is_pending(replayer, period, signals, true))
-            return period;
+            return (struct choice){period, 0};
     }
     for (size_t i = 0; i < listing->count; i++)
         if (is_pending(replayer, &listing->periods[i], signals, false))
-            return &listing->periods[i];
-    return NULL;
+            return (struct choice){&listing->periods[i], 0};
+    return (struct choice){NULL, 0};
 }
 
-/* Notes for each target whether it gets a period before an earlier one. */
-static enum tide_err note_order(struct replayer *replayer, const struct period *period)
+/* Notes for each target whether it gets segments before earlier ones. */
+static enum tide_err note_order(struct replayer *replayer, struct choice choice)
 {
+    const struct period *period = choice.period;
+
     for (size_t i = 0; i < replayer->count; i++) {
         struct target *target = replayer->active[i];
         struct progress *progress = tide__target_progress(target, period->id);
 
         if (progress == NULL)
             return TIDE_ERR_NO_MEMORY;
+        progress->is_ahead |= choice.first_number > 0 && !progress->was_ahead;
         for (const struct period *earlier = replayer->listing.periods;
              !progress->is_ahead && !progress->was_ahead && earlier < period; earlier++)
             progress->is_ahead = lacking(target, earlier, TIDE__ALL_SIGNALS) != 0;
@@ -399,22 +432,24 @@ static enum tide_err note_segment(struct replayer *replayer, const struct segmen
 
 /* Sets replayer->signals for a segment. Returns whether any target gets some. */
 static bool choose_signals(struct replayer *replayer, const struct segment *segment,
-                           const uint8_t *of_period)
+                           uint32_t first_number, const uint8_t *of_period)
 {
+    const uint8_t of_segment = segment->number < first_number ? 0 : TIDE__ALL_SIGNALS;
     bool has_some = false;
 
     for (size_t i = 0; i < replayer->count; i++) {
         replayer->signals[i] =
-            tide__target_lacks_segment(replayer->active[i], segment, of_period[i]);
+            tide__target_lacks_segment(replayer->active[i], segment, of_period[i] & of_segment);
         has_some = has_some || replayer->signals[i] != 0;
     }
     return has_some;
 }
 
 /* Replays the first segment of a period that has something new: records or definitions. */
-static enum tide_err replay_next(struct replayer *replayer, const struct period *period,
-                                 uint8_t signals, struct tide_diag *diag)
+static enum tide_err replay_next(struct replayer *replayer, struct choice choice, uint8_t signals,
+                                 struct tide_diag *diag)
 {
+    const struct period *period = choice.period;
     struct segment_replay replay = {.ingester = replayer->ingester,
                                     .store = replayer->listing.store,
                                     .generation = replayer->generation,
@@ -424,13 +459,13 @@ static enum tide_err replay_next(struct replayer *replayer, const struct period 
                                     .signals = replayer->signals,
                                     .target_count = replayer->count};
     uint8_t of_period[TIDE_SHARDS_MAX];
-    enum tide_err err = replay.period == NULL ? TIDE_ERR_NO_MEMORY : note_order(replayer, period);
+    enum tide_err err = replay.period == NULL ? TIDE_ERR_NO_MEMORY : note_order(replayer, choice);
 
     if (err != TIDE_OK)
         return err;
     for (size_t i = 0; i < replayer->count; i++)
         of_period[i] = lacking(replayer->active[i], period, signals);
-    while (!choose_signals(replayer, replay.segment, of_period) &&
+    while (!choose_signals(replayer, replay.segment, choice.first_number, of_period) &&
            replay.period->is_defined[replay.segment->number]) {
         replay.segment++;
         TIDE_ASSERT(replay.segment < period->segments + period->count); /* The period is pending. */
@@ -476,8 +511,11 @@ static bool find_incomplete(const struct replayer *replayer, const struct target
         struct time_range times[TIDE_SIGNALS];
         const uint8_t signals =
             tide__target_lacks_period(target, period, tide__target_signals(target, period, times));
+        const struct period tail = tide__period_tail(period);
 
         lacks_some = lacks_some || signals != 0;
+        if (period->older != NULL && tide__target_lacks_period(target, &tail, signals) == 0)
+            (void)tide__target_signals(target, period->older, times);
         for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
             if ((signals >> signal & 1) == 0)
                 continue;
@@ -642,13 +680,13 @@ static enum tide_err replay_some(struct replayer *replayer, bool *is_blocked,
 
     while (err == TIDE_OK && !*is_blocked && tide_clock_mono_ms() < until_ms) {
         const uint8_t signals = signals_with_room(replayer);
-        const struct period *period = choose_period(replayer, signals);
+        const struct choice choice = choose(replayer, signals);
 
-        if (period != NULL)
-            err = replay_next(replayer, period, signals, diag);
+        if (choice.period != NULL)
+            err = replay_next(replayer, choice, signals, diag);
         /* Under high pressure, it goes on only as fast as flushes can follow. */
         *is_blocked =
-            period == NULL || tide__memory(replayer->ingester).pressure >= TIDE_PRESSURE_HIGH;
+            choice.period == NULL || tide__memory(replayer->ingester).pressure >= TIDE_PRESSURE_HIGH;
         close_periods(replayer);
     }
     return err;

@@ -385,7 +385,9 @@
       "After so long, other shards get their turn.")                                               \
     X(archive_period_ms, int64_t, 1800000, 5000, 120000, "ms",                                     \
       "Labels are archived twice in a period, which at 15 s costs a sixtieth of them for each "    \
-      "sample. A replay reads up to a period before it has the newest samples.")                   \
+      "sample.")                                                                                   \
+    X(archive_tail_ms, int64_t, 360000, 1, 20000, "ms",                                            \
+      "A replay brings the items of this time first: a minute, and what its queries look back.")   \
     X(archive_section_bytes, size_t, 4 << 20, 1, 4096, "bytes",                                    \
       "So much of a segment is compressed at once, and replayed before it waits for the shards.")  \
     X(archive_backlog_bytes_max, uint64_t, 64 << 20, 64 << 10, 1 << 20, "bytes",                   \
