@@ -3,8 +3,9 @@
  * A writer replays what one listing has, and is then done. A reader lists again and again.
  *
  * The newest items come first, because they show the accident, and alerts need them: the tails of
- * the recent periods, and then the rest of these. The other periods follow from the oldest on. That order matters only for items that replace others, so if there
- * were any, the newest periods are replayed once more at the end. */
+ * the recent periods, and then the rest of these. The other periods follow from the oldest on. That
+ * order matters only for items that replace others, so if there were any, the newest periods are
+ * replayed once more at the end. */
 #include "archive_parts_private.h"
 
 #include "tide/base/assert.h"
@@ -685,8 +686,8 @@ static enum tide_err replay_some(struct replayer *replayer, bool *is_blocked,
         if (choice.period != NULL)
             err = replay_next(replayer, choice, signals, diag);
         /* Under high pressure, it goes on only as fast as flushes can follow. */
-        *is_blocked =
-            choice.period == NULL || tide__memory(replayer->ingester).pressure >= TIDE_PRESSURE_HIGH;
+        *is_blocked = choice.period == NULL ||
+                      tide__memory(replayer->ingester).pressure >= TIDE_PRESSURE_HIGH;
         close_periods(replayer);
     }
     return err;
