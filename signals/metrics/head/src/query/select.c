@@ -264,13 +264,20 @@ static enum tide_err keep_selected(struct set *set, const struct tide_select *se
     return err;
 }
 
+/* After a flush, the index still has all idle series, and a selection would examine each. */
+static bool may_have_samples(const struct tide_head *head, const struct tide_select *select)
+{
+    return head->min_ms <= head->max_ms && select->mint_ms <= head->max_ms &&
+           (!select->present || select->maxt_ms >= head->min_ms);
+}
+
 static enum tide_err select_series(struct tide_head *head, const struct tide_select *select,
                                    bool with_empty, struct tide_query_limits *limits,
                                    struct tide_series_set **out)
 {
     const struct tide_index_lock lock = tide__head_index_lock(head);
     struct set *set = tide_mem_new(sizeof(*set));
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     if (set == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -282,10 +289,11 @@ static enum tide_err select_series(struct tide_head *head, const struct tide_sel
     tide__head_lock_read(head);
     set->flushes = head->flushes;
     set->index = tide__index_hold(head);
-    err = tide__head_has_flushed(head, set->flushes, select->mint_ms)
-              ? TIDE_ERR_UNAVAILABLE
-              : tide_index_select(set->index, select->matchers, select->matcher_count, limits,
-                                  &lock, &set->refs);
+    if (tide__head_has_flushed(head, set->flushes, select->mint_ms))
+        err = TIDE_ERR_UNAVAILABLE;
+    else if (with_empty || may_have_samples(head, select))
+        err = tide_index_select(set->index, select->matchers, select->matcher_count, limits, &lock,
+                                &set->refs);
     /* The index releases the lock at times, so samples may have moved meanwhile. */
     if (err == TIDE_OK && tide__head_has_flushed(head, set->flushes, select->mint_ms))
         err = TIDE_ERR_UNAVAILABLE;
