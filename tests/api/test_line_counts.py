@@ -44,6 +44,15 @@ class LineCounts(unittest.TestCase):
             self.assertEqual(self.tide.request("POST", path).status, 204)
             self.compare()
 
+    def test_metadata_replaces_a_label_of_the_stream_only_under_its_second_name(self):
+        self.tide = self.enterContext(Tidemark())
+        entries = [(START + S, "line 1", {}), (START + 2 * S, "line 2", {"app": "inner"})]
+        self.assertEqual(logs.push(self.tide, [({"app": "a", "app_extracted": "own"}, entries)]).status, 204)
+        for pipeline in "", '|= "line"':
+            for name, expected in ("app", {"a": "2"}), ("app_extracted", {"inner": "1", "own": "1"}):
+                counts = self.counts(f'sum by ({name}) (count_over_time({{app="a"}} {pipeline} [1h]))', 600)
+                self.assertEqual({labels[0][1]: values[-1][1] for labels, values in counts}, expected)
+
 
 if __name__ == "__main__":
     unittest.main()

@@ -156,7 +156,7 @@ static size_t find_path(const struct tide_json_value *object, struct tide_slice 
 
 static void write_path(struct detector *d, struct tide_json *json, const struct field *field)
 {
-    const struct tide_slice name = field->pair.name, suffix = TIDE_SLICE("_extracted");
+    const struct tide_slice name = field->pair.name, suffix = TIDE_SLICE(TIDE_LOGS_EXTRACTED);
     const struct tide_json_value *root = NULL;
     struct tide_slice path[PATH_KEYS_MAX];
     struct tide_diag ignored = {{0}};

@@ -186,7 +186,7 @@ static enum tide_err entries_get(struct tide_logs_decoder *decoder, size_t first
     if (decoder->hints.needs_lines ? !tide__logs_column_read(input, &decoder->lines)
                                    : !tide__logs_column_read_lengths(input, &decoder->lines))
         return result(decoder, "lines");
-    if (!read_metadata(decoder))
+    if (tide_logs_hints_need_metadata(&decoder->hints, out->stream) && !read_metadata(decoder))
         return result(decoder, "metadata");
     out->count = end - first;
     out->times_ns = input->times_ns + first;
@@ -249,7 +249,8 @@ static enum tide_err add_undecided(struct tide_logs_decoder *decoder, size_t fir
         return result(decoder, "columns");
     if (!tide__logs_times_read(&decoder->input))
         return result(decoder, "timestamps");
-    decoder->undecided = (struct tide_logs_batch){.selected = candidates + first};
+    decoder->undecided =
+        (struct tide_logs_batch){.stream = out->stream, .selected = candidates + first};
     out->undecided = &decoder->undecided;
     return entries_get(decoder, first, end, &decoder->undecided);
 }

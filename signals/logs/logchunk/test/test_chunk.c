@@ -370,7 +370,8 @@ static void check_run(const struct model *model, const struct query *query, uint
         assert_int_equal(got.time_ns, want->time_ns);
         assert_int_equal(tide_logs_line_bytes(&batch, at - 1), want->line.len);
         assert_true(!query->hints.needs_lines || tide_slice_eq(got.line, want->line));
-        assert_true(tide_slice_eq(value_of(got.metadata, query->name),
+        assert_true(stream == 1 || /* Its label takes the place of the metadata. */
+                    tide_slice_eq(value_of(got.metadata, query->name),
                                   value_of(want->metadata, query->name)));
     }
     for (; at < batch.count; at++) {

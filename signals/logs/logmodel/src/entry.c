@@ -40,3 +40,16 @@ bool tide_logs_metadata_get(struct tide_slice metadata, struct tide_slice name,
         }
     return false;
 }
+
+bool tide_logs_hints_need_metadata(const struct tide_logs_hints *hints, struct tide_labels stream)
+{
+    for (size_t i = 0; i < hints->metadata_name_count; i++) {
+        const struct tide_slice name = hints->metadata_names[i];
+
+        /* Metadata can replace a label of the stream only under a name with the suffix. */
+        if (tide_labels_get(stream, name).len == 0 ||
+            tide_slice_ends(name, TIDE_SLICE(TIDE_LOGS_EXTRACTED)))
+            return true;
+    }
+    return hints->needs_all_metadata;
+}

@@ -99,6 +99,26 @@ static void test_regex_filters__agree_with_re2(void **state)
     builder_deinit(&builder);
 }
 
+/* Random patterns seldom have several long pieces that a line also has. */
+static void test_regex_filters__with_several_pieces_agree_with_re2(void **)
+{
+    static const char *const pieces[] = {"ab",     "ba",      "ask",   "aa",     "(?:ab|bb)", "a ",
+                                         "(ab)?",  "(ab)+",   "(?i)",  "(?-i)",  "[ab]b",     "|",
+                                         "(a.*b)", "(ab|a.)", "b{2}a", "(?:ab)*"};
+    const struct tide_logs_batch batch = random_batch(300, 60);
+
+    for (long round = 0; round < TEST_ROUNDS(300); round++) {
+        struct tide_buf pattern = {0};
+
+        for (size_t count = 2 + below(3); count > 0; count--)
+            tide_buf_printf(&pattern, "%s%s", PICK(pieces), below(4) == 0 ? "" : ".*");
+        if (!agrees_with_re2(tide_buf_view(&pattern), &batch, round % 2 == 0))
+            fail_msg("round %ld: %.*s", round, TIDE_SLICE_ARGS(tide_buf_view(&pattern)));
+        tide_buf_deinit(&pattern);
+    }
+    builder_deinit(&builder);
+}
+
 /* Without these shortcuts all results would be right, but slow. */
 static void test_prefilter__finds_the_literals(void **state)
 {
@@ -200,6 +220,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_regex_filters__agree_with_re2),
+        cmocka_unit_test(test_regex_filters__with_several_pieces_agree_with_re2),
         cmocka_unit_test(test_prefilter__finds_the_literals),
         cmocka_unit_test(test_substring_filters__agree_with_a_plain_search),
     };

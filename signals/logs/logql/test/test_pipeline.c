@@ -391,6 +391,8 @@ static void test_predicate__has_each_place_that_a_value_may_come_from(void **sta
     static const char *const examples[][2] = {
         {"|= `x` or `y` != `z` |~ `(?i)Wo`", "(line~wo/i & (line~x | line~y))"},
         {"|= `x` | json |~ `y+z{2}` |> `<_>long<_>s`", "(line~long & line~x & line~y)"},
+        {"|~ `user=\\d+ failed.*x.*disk`", "(line~ failed & line~user= & line~disk)"},
+        {"|~ `user=\\d+ failed|disk`", "line~ failed,disk"},
         {"| decolorize |= `no` | id=`1` | unpack |= `no` | id=`no`", "(s.id=1 | m.id=1)"},
         {"| a=~`1|2` or b=~`c.*`", "(s.a=1,2 | m.a=1,2 | s.b^c? | m.b^c?)"},
         {"| a_extracted=`no` | __error__=`no` | a=~`.*` | a=ip(`::1`) | a=`1` or __error__=``", ""},

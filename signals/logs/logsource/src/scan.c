@@ -371,7 +371,7 @@ static enum tide_err batch_pass(void *context, uint32_t key, const struct tide_l
 }
 
 /* Passes the count of a run without opening its chunk, if the query only counts, the run lies in
- * one step, and its stream has each label that is needed. Metadata cannot replace such a label. */
+ * one step, and its stream has each label that is needed. */
 static enum tide_err count_pass(void *context, const struct tide__chunk *,
                                 const struct tide__run *run, struct tide_labels stream)
 {
@@ -384,11 +384,9 @@ static enum tide_err count_pass(void *context, const struct tide__chunk *,
     const struct tide_logs_hints *hints = to->hints;
 
     if (run->span.min_ns != run->whole.min_ns || run->span.max_ns != run->whole.max_ns ||
-        run->span.max_ns >= hints->step_end_ns(hints->steps, run->span.min_ns))
+        run->span.max_ns >= hints->step_end_ns(hints->steps, run->span.min_ns) ||
+        tide_logs_hints_need_metadata(hints, stream))
         return TIDE_END;
-    for (size_t i = 0; i < hints->metadata_name_count; i++)
-        if (tide_labels_get(stream, hints->metadata_names[i]).len == 0)
-            return TIDE_END;
     return to->sink(to->context, &(struct tide_logs_batch){.stream = stream,
                                                            .sequence = run->sequence,
                                                            .key = run->key,

@@ -32,6 +32,8 @@ size_t tide__literal_find(const struct tide__literal *literal, struct tide_slice
 struct tide_logql_prefilter {
     struct tide__literal *literals;
     size_t count;
+    /* Another one that every matching text passes, as for `b` in `abc.*b`. May be NULL. */
+    const struct tide_logql_prefilter *also;
 };
 
 enum tide__verdict { TIDE__NO_MATCH, TIDE__MAY_MATCH, TIDE__MATCH };
@@ -41,6 +43,7 @@ enum tide__verdict { TIDE__NO_MATCH, TIDE__MAY_MATCH, TIDE__MATCH };
 TIDE_CHECK_RESULT enum tide_err tide__prefilter_of_regex(struct tide_slice pattern,
                                                          struct tide_arena *arena,
                                                          struct tide_logql_prefilter *out);
+/* Tests only its own literals, and not those of `also`. */
 enum tide__verdict tide__prefilter_test(const struct tide_logql_prefilter *prefilter,
                                         struct tide_slice text);
 

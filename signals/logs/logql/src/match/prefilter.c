@@ -12,6 +12,9 @@
 /* A class with more members would multiply the literals around it for little gain. */
 #define CLASS_MEMBERS_MAX 4u
 #define DEPTH_MAX 8u
+/* So many further pieces of a pattern are searched for, if they have so few literals each. */
+#define FURTHER_MAX 2u
+#define FURTHER_LITERALS_MAX 2u
 /* Longer literals are not taken to be rarer. */
 #define LENGTH_SCORE_MAX 8u
 
@@ -40,6 +43,9 @@ struct analysis {
     bool folds_k, folds_s;
     struct level levels[DEPTH_MAX];
     struct words result;
+    /* The next best pieces of the whole pattern, in any order. */
+    struct words further[FURTHER_MAX];
+    size_t further_count;
 };
 
 static void read_alternation(struct analysis *a, size_t depth, struct words *out);
@@ -321,13 +327,37 @@ static void read_repetition(struct analysis *a, struct words *atom)
     }
 }
 
+/* Keeps a piece of the whole pattern that is not its best, in the place of a worse one. */
+static void keep_further(struct analysis *a, const struct words *piece)
+{
+    struct words *worst = a->further;
+
+    /* A single character is in nearly every line. */
+    if (piece->count > FURTHER_LITERALS_MAX || score(piece) <= LITERALS_MAX)
+        return;
+    if (a->further_count < FURTHER_MAX) {
+        copy(&a->further[a->further_count++], piece);
+        return;
+    }
+    for (struct words *other = a->further; other < a->further + FURTHER_MAX; other++)
+        worst = score(other) < score(worst) ? other : worst;
+    if (score(piece) > score(worst))
+        copy(worst, piece);
+}
+
 /* Takes a piece of a concatenation as its set if it is the best so far. *required counts the pieces
  * that are not optional. */
-static void consider(const struct words *piece, struct words *best, size_t *required)
+static void consider(struct analysis *a, size_t depth, const struct words *piece, size_t *required)
 {
+    struct words *best = &a->levels[depth].branch;
+
     if (is_optional(piece))
         return;
-    if ((*required)++ == 0 || score(piece) > score(best))
+    const bool is_best = *required == 0 || score(piece) > score(best);
+
+    if ((*required)++ > 0 && depth == 0)
+        keep_further(a, is_best ? best : piece);
+    if (is_best)
         copy(best, piece);
 }
 
@@ -348,18 +378,18 @@ static void read_branch(struct analysis *a, size_t depth)
             continue;
         }
         exact = false;
-        consider(&l->run, &l->branch, &required);
+        consider(a, depth, &l->run, &required);
         if (l->item.exact) {
             copy(&l->run, &l->item);
         } else {
-            consider(&l->item, &l->branch, &required);
+            consider(a, depth, &l->item, &required);
             set_empty(&l->run, true, true);
         }
     }
     if (exact)
         copy(&l->branch, &l->run);
     else
-        consider(&l->run, &l->branch, &required);
+        consider(a, depth, &l->run, &required);
     l->branch.exact = exact;
     for (size_t i = 0; i < l->branch.count && required > 1; i++)
         l->branch.items[i].sufficient = false;
@@ -368,12 +398,14 @@ static void read_branch(struct analysis *a, size_t depth)
 static void read_alternation(struct analysis *a, size_t depth, struct words *out)
 {
     const struct words *branch = &a->levels[depth].branch;
+    size_t branch_count = 0;
     bool fits = true;
 
     out->exact = true;
     out->count = 0;
     do {
         read_branch(a, depth);
+        branch_count++;
         fits = fits && out->count + branch->count <= LITERALS_MAX;
         for (size_t i = 0; fits && i < branch->count; i++)
             out->items[out->count++] = branch->items[i];
@@ -381,18 +413,25 @@ static void read_alternation(struct analysis *a, size_t depth, struct words *out
     } while (take(a, '|'));
     if (!fits)
         set_unknown(out);
+    if (depth == 0 && branch_count > 1) /* A match needs the pieces of only one branch. */
+        a->further_count = 0;
 }
 
 /* ---- Prefilters ---- */
 
-static enum tide_err to_prefilter(struct analysis *a, struct tide_arena *arena,
-                                  struct tide_logql_prefilter *out)
+static bool is_understood(const struct analysis *a)
 {
-    struct words *set = &a->result;
-    const bool is_useful = a->pattern.rest.len == 0 && !a->pattern.failed && score(set) > 0;
+    return a->pattern.rest.len == 0 && !a->pattern.failed;
+}
+
+static enum tide_err to_prefilter(const struct analysis *a, struct words *set,
+                                  struct tide_arena *arena, struct tide_logql_prefilter *out)
+{
+    const bool is_useful = is_understood(a) && score(set) > 0;
 
     if (!is_useful)
-        set_empty(set, a->pattern.rest.len == 0 && !a->pattern.failed && is_optional(set), false);
+        set_empty(set, is_understood(a) && is_optional(set), false);
+    out->also = NULL;
     out->literals = tide_arena_new_array(arena, set->count + 2, sizeof(*out->literals));
     if (out->literals == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -427,8 +466,16 @@ enum tide_err tide__prefilter_of_regex(struct tide_slice pattern, struct tide_ar
         return TIDE_ERR_NO_MEMORY;
     a->pattern = tide_reader(pattern);
     a->fold = a->folds_k = a->folds_s = false;
+    a->further_count = 0;
     read_alternation(a, 0, &a->result);
-    err = to_prefilter(a, arena, out);
+    err = to_prefilter(a, &a->result, arena, out);
+    for (size_t i = 0; err == TIDE_OK && is_understood(a) && i < a->further_count; i++) {
+        struct tide_logql_prefilter *also = tide_arena_new_array(arena, 1, sizeof(*also));
+
+        err = also == NULL ? TIDE_ERR_NO_MEMORY : to_prefilter(a, &a->further[i], arena, also);
+        out->also = also;
+        out = also;
+    }
     tide_mem_free(a);
     return err;
 }
@@ -453,7 +500,7 @@ enum tide_err tide__line_matcher_init(struct tide_logql_line_matcher *matcher,
         *literal = (struct tide__literal){.text = text, .sufficient = true};
         tide__literal_prepare(literal);
     }
-    matcher->prefilter = (struct tide_logql_prefilter){literal, 1};
+    matcher->prefilter = (struct tide_logql_prefilter){literal, 1, NULL};
     return TIDE_OK;
 }
 

@@ -71,8 +71,8 @@ static bool keeps_every_line(const struct tide_logql_stage *stage)
 static void need(struct tide_buf *names, struct tide_slice name)
 {
     add_name(names, name);
-    for (int i = 0; i < 2 && tide_slice_ends(name, TIDE_SLICE(TIDE__EXTRACTED)); i++) {
-        name.len -= strlen(TIDE__EXTRACTED);
+    for (int i = 0; i < 2 && tide_slice_ends(name, TIDE_SLICE(TIDE_LOGS_EXTRACTED)); i++) {
+        name.len -= strlen(TIDE_LOGS_EXTRACTED);
         add_name(names, name);
     }
 }

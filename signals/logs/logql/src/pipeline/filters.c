@@ -10,6 +10,10 @@
 static bool confirm(struct tide_logql_runner *r, const struct tide_logql_line_matcher *matcher,
                     struct tide_slice line)
 {
+    for (const struct tide_logql_prefilter *also = matcher->prefilter.also; also != NULL;
+         also = also->also)
+        if (tide__prefilter_test(also, line) == TIDE__NO_MATCH)
+            return false;
     if (matcher->regex != NULL)
         return tide__runner_may_search(r, matcher->regex, line.len) &&
                tide_regex_found(matcher->regex, line);

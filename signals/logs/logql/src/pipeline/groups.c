@@ -171,7 +171,7 @@ static bool name_add(struct tide__groups *groups, struct tide_slice name)
         return true;
     /* Two fields may compete for such a label, and a representative has them in another order. */
     if (groups->name_count == TIDE_LOGS_GROUP_NAMES_MAX ||
-        tide_slice_ends(name, TIDE_SLICE(TIDE__EXTRACTED)))
+        tide_slice_ends(name, TIDE_SLICE(TIDE_LOGS_EXTRACTED)))
         return false;
     groups->names[groups->name_count++] = name;
     tide_sort(groups->names, groups->name_count, sizeof(name), tide_compare_slices);

@@ -28,7 +28,7 @@ static inline struct tide__label *find_or_add(struct tide_logql_runner *r, struc
 static struct tide__label *find_or_add_extracted(struct tide_logql_runner *r,
                                                  struct tide_slice name)
 {
-    const struct tide_slice suffix = TIDE_SLICE(TIDE__EXTRACTED);
+    const struct tide_slice suffix = TIDE_SLICE(TIDE_LOGS_EXTRACTED);
     uint8_t *text = tide__runner_alloc(r, name.len + suffix.len);
 
     if (text == NULL)

@@ -9,9 +9,6 @@
 #include "tide/base/ascii.h"
 #include "tide/signal/query_memory.h"
 
-/* What a parser appends to a name that the stream or the metadata has already. */
-#define TIDE__EXTRACTED "_extracted"
-
 /* What tide_logql_pipeline_allow_groups() adds to the hints. */
 struct tide__groups {
     struct tide_slice names[TIDE_LOGS_GROUP_NAMES_MAX];

@@ -221,7 +221,7 @@ static const struct tide_predicate *line_has(struct compiler *c, size_t end,
 static bool is_made_up(struct tide_slice name)
 {
     return tide_slice_starts(name, TIDE_SLICE("__error_")) ||
-           tide_slice_ends(name, TIDE_SLICE(TIDE__EXTRACTED));
+           tide_slice_ends(name, TIDE_SLICE(TIDE_LOGS_EXTRACTED));
 }
 
 static bool removes(const struct step *step, struct tide_slice name)
@@ -465,16 +465,26 @@ static const struct tide_predicate *line_has(struct compiler *c, size_t end,
 /* ---- Filters ---- */
 
 static const struct tide_predicate *
+of_prefilter(struct compiler *c, const struct tide_logql_prefilter *prefilter, size_t at)
+{
+    const struct tide_predicate *tree = NULL;
+
+    for (; prefilter != NULL; prefilter = prefilter->also) {
+        const struct test test = test_of_prefilter(c, prefilter);
+
+        tree = tide_predicate_and(&c->builder, tree, line_has(c, at, &test));
+    }
+    return tree;
+}
+
+static const struct tide_predicate *
 of_line_filter(struct compiler *c, const struct tide_logql_line_filter *filter, size_t at)
 {
     /* No index knows that each line contains a text. */
     const struct tide_predicate *tree = filter->negated ? NULL : &tide_predicate_never;
 
-    for (size_t i = 0; i < filter->term_count && tree != NULL; i++) {
-        const struct test test = test_of_prefilter(c, &filter->terms[i].compiled->prefilter);
-
-        tree = either(c, tree, line_has(c, at, &test));
-    }
+    for (size_t i = 0; i < filter->term_count && tree != NULL; i++)
+        tree = either(c, tree, of_prefilter(c, &filter->terms[i].compiled->prefilter, at));
     return tree;
 }
 

@@ -106,19 +106,6 @@ void tide_logql_runner_explain(const struct tide_logql_runner *r, struct tide_di
 
 /* ---- Batches ---- */
 
-/* Returns whether metadata can become a needed label. Under a name of the stream, it cannot. */
-static bool metadata_matters(const struct tide_logql_runner *r)
-{
-    const struct tide_logql_pipeline *p = r->pipeline;
-
-    if (r->batch.metadata_offsets == NULL)
-        return false;
-    for (size_t i = 0; i < p->needed_count; i++)
-        if (tide__labels_find(&r->labels, p->needed[i]) == NULL)
-            return true;
-    return p->needs_all;
-}
-
 enum tide_err tide_logql_runner_begin(struct tide_logql_runner *r,
                                       const struct tide_logs_batch *batch, size_t from, size_t to,
                                       bool backward)
@@ -131,7 +118,8 @@ enum tide_err tide_logql_runner_begin(struct tide_logql_runner *r,
     r->previous_count = SIZE_MAX;
     if (!tide__labels_reset(&r->labels, batch->stream))
         tide__runner_fail(r, TIDE_ERR_NO_MEMORY);
-    r->reads_metadata = metadata_matters(r);
+    r->reads_metadata = batch->metadata_offsets != NULL &&
+                        tide_logs_hints_need_metadata(&r->pipeline->hints, batch->stream);
     tide__runner_check(r);
     return r->err;
 }

@@ -56,7 +56,7 @@ void tide__window_search_init(struct tide_predicate_builder *builder,
     }
     if (has_escapes)
         literals[count - 1] = literal_of(TIDE_SLICE("\\u"), false, false);
-    out->prefilter = (struct tide_logql_prefilter){literals, count};
+    out->prefilter = (struct tide_logql_prefilter){literals, count, NULL};
     *budget -= count;
 }
 

@@ -169,4 +169,11 @@ struct tide_logs_hints {
 #define TIDE_LOGS_HINTS_NONE                                                                       \
     ((struct tide_logs_hints){.needs_lines = true, .needs_all_metadata = true})
 
+/* A query appends this to the name of metadata or of a field that the stream has as a label. */
+#define TIDE_LOGS_EXTRACTED "_extracted"
+
+/* Returns whether a query may need the metadata of a stream's entries. If not, batches may lack it.
+ */
+bool tide_logs_hints_need_metadata(const struct tide_logs_hints *hints, struct tide_labels stream);
+
 #endif
