@@ -13,6 +13,8 @@
 /* A batch ends at this many streams or runs, which bounds the memory for building its index. */
 #define BATCH_STREAMS_MAX 16384u
 #define BATCH_RUNS_MAX 262144u
+/* The indexes of each push are found in another allocation. */
+#define PREFETCH_AHEAD 8u
 
 struct member {
     uint64_t sequence;
@@ -161,6 +163,7 @@ struct pass {
     const struct stream_index *index;
     enum verdict *verdicts; /* For each stream of the index. */
     size_t capacity;
+    size_t next_member; /* Most reads take the pushes of an index one after another. */
 };
 
 static enum tide_err pass_enter(struct pass *pass, const struct stream_index *index)
@@ -171,6 +174,7 @@ static enum tide_err pass_enter(struct pass *pass, const struct stream_index *in
     if (err == TIDE_OK)
         memset(pass->verdicts, UNTESTED, index->stream_count);
     pass->index = index;
+    pass->next_member = 0;
     return err;
 }
 
@@ -200,7 +204,10 @@ static enum tide_err push_test(struct pass *pass, const struct tide_logs_head_pu
     bool has_tested = false;
     enum tide_err err = TIDE_OK;
 
+    if (pass->next_member < high && index->members[pass->next_member].sequence == push->sequence)
+        at = high = pass->next_member;
     TIDE_SEARCH(at, high, middle, index->members[middle].sequence < push->sequence);
+    pass->next_member = at + 1;
     TIDE_ASSERT(at < index->member_count && index->members[at].sequence == push->sequence);
     *is_needed = false;
     for (uint32_t i = index->members[at].first_run;
@@ -242,6 +249,8 @@ void tide__pushes_prune_by_streams(struct tide_logs_view *view, bool only_lists)
         const struct stream_index *index = index_for(push);
         bool is_needed = true;
 
+        if (i + PREFETCH_AHEAD < view->push_count)
+            __builtin_prefetch(push[PREFETCH_AHEAD].indexes);
         if (index != NULL && index != pass.index)
             view->err = pass_enter(&pass, index);
         if (index != NULL && view->err == TIDE_OK)
