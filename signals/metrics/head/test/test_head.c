@@ -374,6 +374,30 @@ static void test_append__rewrites_only_the_chunks_around_an_ooo_sample(void **st
     tide_head_free(head);
 }
 
+/* A replay brings the newest minutes first, and then the hours before them. */
+static void test_append__lets_no_ooo_chunk_span_the_gap_of_a_backfill(void **)
+{
+    const int64_t tail_ms = START_MS + 6000000;
+
+    for (int64_t tail_count = 1; tail_count < 70; tail_count++) {
+        struct tide_head *head = new_head();
+        const uint32_t ref = add_series(head, 0, 0);
+
+        append(head, ref, START_MS + 7100000, 1);
+        for (int64_t i = 0; i < tail_count; i++)
+            append(head, ref, tail_ms + i * 15000, 1);
+        for (int64_t i = 0; i < 200; i++)
+            append(head, ref, START_MS + i * 15000, 1);
+        const struct tide__ooo *ooo = tide__ooo_at(&head->ooo, ref);
+
+        assert_in_range(ooo->chunk_count, 2, 4);
+        for (size_t i = 0; i < ooo->chunk_count; i++)
+            assert_true(START_MS + ooo->chunks[i]->last < tail_ms ||
+                        START_MS + ooo->chunks[i]->first >= tail_ms);
+        tide_head_free(head);
+    }
+}
+
 /* One call, so that the index of the chain is used. Only even times exist. */
 static void test_append__finds_old_samples_in_a_long_chain(void **state)
 {
@@ -1022,6 +1046,7 @@ int main(void)
         cmocka_unit_test(test_append__backfills_in_little_time_and_memory),
         cmocka_unit_test(test_append__keeps_few_ooo_samples_in_little_memory),
         cmocka_unit_test(test_append__rewrites_only_the_chunks_around_an_ooo_sample),
+        cmocka_unit_test(test_append__lets_no_ooo_chunk_span_the_gap_of_a_backfill),
         cmocka_unit_test(test_append__finds_old_samples_in_a_long_chain),
         cmocka_unit_test(test_restore__merges_ooo_chunks_that_overlap),
         cmocka_unit_test(test_truncate__lets_others_examine_series_meanwhile),

@@ -336,12 +336,35 @@ static enum tide_err rewrite(struct tide_head *head, struct tide__ooo *ooo,
     return err == TIDE_OK ? replace_chunks(head, ooo, merge->low, merge->high, added) : err;
 }
 
-/* Returns whether there is such a chunk, and it can take the samples of a merge. */
+/* A backfill may be about to fill a long gap. Within a chunk, each of its samples would decode that
+ * chunk, and keep it on the heap. So the next two functions leave such gaps between chunks. */
+
+/* Returns how many samples come before a gap that is longer than the rest of them, or else all. */
+static size_t count_before_gap(const struct tide_sample *samples, size_t count)
+{
+    const int64_t span_ms = samples[count - 1].ts_ms - samples[0].ts_ms;
+
+    for (size_t i = 1; count >= tide_knobs.head_ooo_run_samples_min && i < count; i++)
+        if (samples[i].ts_ms - samples[i - 1].ts_ms > span_ms / 2)
+            return i;
+    return count;
+}
+
+/* Returns whether there is such a chunk, and it should take the samples of a merge beside it. */
 static bool has_room(const struct tide_head *head, const struct tide__ooo *ooo, size_t at,
                      const struct merge *merge)
 {
-    return at < ooo->chunk_count && ooo->chunks[at]->start_ms == merge->start_ms &&
-           ooo->chunks[at]->count + merge->count <= head->options.chunk_samples;
+    const struct tide__ooo_chunk *chunk = at < ooo->chunk_count ? ooo->chunks[at] : NULL;
+
+    if (chunk == NULL || chunk->start_ms != merge->start_ms ||
+        chunk->count + merge->count > head->options.chunk_samples)
+        return false;
+    const int64_t first = merge->samples[0].ts_ms - merge->start_ms;
+    const int64_t last = merge->samples[merge->count - 1].ts_ms - merge->start_ms;
+    const int64_t gap_ms = first > chunk->last ? first - chunk->last : chunk->first - last;
+
+    return chunk->count + merge->count < tide_knobs.head_ooo_run_samples_min ||
+           gap_ms <= last - first + (chunk->last - chunk->first);
 }
 
 /* Plans the merge of the first samples of a run: all that are in the same chunk, or in the same gap
@@ -363,6 +386,8 @@ static struct merge plan_merge(const struct tide_head *head, const struct tide__
     merge.count = 1;
     while (merge.count < run_count && run[merge.count].ts_ms < end_ms)
         merge.count++;
+    if (!merge.is_interleaved)
+        merge.count = count_before_gap(run, merge.count);
     if (!merge.is_interleaved && at > 0 && has_room(head, ooo, at - 1, &merge))
         merge.low--;
     else if (merge.is_interleaved || has_room(head, ooo, at, &merge))
