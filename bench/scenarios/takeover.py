@@ -18,13 +18,14 @@ from harness import MIB, Failed
 from harness.bench import Bench, Size
 from harness.loads import GAUGE, Fleet, write_with_rollouts
 from harness.probe import sampled
-from harness.stores import Store, Tidemark
+from harness.stores import NO_SELF_SCRAPE, Store, Tidemark
 
 STORES, SUPPORTS = "tidemark", (Tidemark,)
 SERIES, SCRAPES = cast(int, Size(1_000_000, 5000)), cast(int, Size(720, 8))
 INTERVAL_S, LIVE_SCRAPES, REPLAY_S_MAX, POLL_S = 15, 240, 3600, 0.5
-# Nothing is flushed, and the archive keeps up with a fleet that sends faster than its time.
-SETTINGS = {"blocks.flush_delay": "6h", "blocks.archive_interval": "1s"}
+# Nothing is flushed, and the archive keeps up with a fleet that sends faster than its time. Own metrics would put the
+# real time into each segment, so that all would seem to have the newest minute.
+SETTINGS = {**NO_SELF_SCRAPE, "blocks.flush_delay": "6h", "blocks.archive_interval": "1s"}
 OUTCOME = 'tide_distributor_requests_total{outcome="%s"}'
 
 
