@@ -208,6 +208,19 @@ class Loss(Case):
         last.write_bytes(bytes(300))
         node.start().wait_for_log(last.name)
 
+    def test_a_damaged_segment_before_the_newest_minutes_counts_once(self):
+        self.settings = tiers.SETTINGS + "shards: 1\n"
+        node = self.start()
+        for ms in *range(EARLIER_MS, EARLIER_MS + 20000, 5000), NOW_MS:
+            write(node, ms)
+            node.await_idle()
+        node.kill()
+        damaged = segments(self.store)[-3]
+        damaged.write_bytes(bytes(32) + damaged.read_bytes()[32:])
+        node = self.replace(node)
+        self.assertEqual((counts(node, EARLIER_MS), counts(node, NOW_MS)), (ALL, ALL))
+        self.assertEqual(node.metrics()["tide_ingester_archive_segments_lost_total"], 1)
+
     def test_a_restart_after_a_takeover_is_no_rollback(self):
         node = self.start()
         write(node, NOW_MS)

@@ -207,8 +207,9 @@ struct replayed_period {
     struct tide_map dictionaries;
     /* For each segment: whether its definitions have been read for the present targets. */
     bool is_defined[TIDE__PERIOD_SEGMENTS_MAX];
-    bool lacks_definitions; /* Some were missing, which has been logged. */
-    int64_t used_ms;        /* By tide_clock_mono_ms(). */
+    bool is_damaged[TIDE__PERIOD_SEGMENTS_MAX]; /* That has been logged and counted. */
+    bool lacks_definitions;                     /* Some were missing, which has been logged. */
+    int64_t used_ms;                            /* By tide_clock_mono_ms(). */
 };
 
 struct segment_replay {

@@ -307,7 +307,7 @@ static bool is_pending(const struct replayer *replayer, const struct period *per
 /* What is replayed next. */
 struct choice {
     const struct period *period; /* NULL: nothing. */
-    uint32_t first_number;       /* Of the segments before this one, only definitions are read. */
+    uint32_t first_number;       /* Earlier segments give only their definitions. */
 };
 
 static struct choice choose(const struct replayer *replayer, uint8_t signals)
@@ -420,11 +420,13 @@ static enum tide_err note_segment(struct replayer *replayer, const struct segmen
                  "this segment to the end of its period",
                  "segment=%s", tide__segment_name(segment, name));
     open->lacks_definitions = open->lacks_definitions || replay->undefined_items > 0;
-    if (replay->is_damaged)
+    if (replay->is_damaged && !open->is_damaged[segment->number]) {
+        open->is_damaged[segment->number] = true;
         tide__period_note_loss(tide__listing_find(&replayer->listing, segment->period),
                                segment->number);
-    replayer->outcome.lost_segments += replay->is_damaged;
-    tide_metric_add(&lost, replay->is_damaged);
+        replayer->outcome.lost_segments++;
+        tide_metric_add(&lost, 1);
+    }
     for (size_t i = 0; err == TIDE_OK && i < replayer->count; i++)
         if (atomic_load(&replayer->active[i]->push_err) == TIDE_OK)
             err = tide__target_note_done(replayer->active[i], segment, replay->signals[i]);
@@ -509,15 +511,17 @@ static bool find_incomplete(const struct replayer *replayer, const struct target
         out[signal] = TIDE__TIMES_NONE;
     for (size_t i = 0; i < replayer->listing.count; i++) {
         const struct period *period = &replayer->listing.periods[i];
-        struct time_range times[TIDE_SIGNALS];
-        const uint8_t signals =
-            tide__target_lacks_period(target, period, tide__target_signals(target, period, times));
         const struct period tail = tide__period_tail(period);
+        struct time_range whole[TIDE_SIGNALS], older[TIDE_SIGNALS];
+        const uint8_t signals =
+            tide__target_lacks_period(target, period, tide__target_signals(target, period, whole));
+        const uint8_t in_tail = tide__target_lacks_period(target, &tail, signals);
 
         lacks_some = lacks_some || signals != 0;
-        if (period->older != NULL && tide__target_lacks_period(target, &tail, signals) == 0)
-            (void)tide__target_signals(target, period->older, times);
+        (void)tide__target_signals(target, period->older == NULL ? period : period->older, older);
         for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
+            const struct time_range *times = (in_tail >> signal & 1) != 0 ? whole : older;
+
             if ((signals >> signal & 1) == 0)
                 continue;
             out[signal].min_ms = tide_min_i64(out[signal].min_ms, times[signal].min_ms);

@@ -365,7 +365,7 @@ static enum tide_err give_up(struct segment_replay *replay, enum tide_err err,
     if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_TOO_LARGE && err != TIDE_ERR_NOT_FOUND)
         return tide_diag_err(diag, err, "%s: %s", name, cause);
     TIDE_CODE_PROBE("archive: a segment is damaged");
-    if (!replay->is_damaged)
+    if (!replay->is_damaged && !replay->period->is_damaged[replay->segment->number])
         tide_log(TIDE_LOG_ERROR, "ingester",
                  "a segment of the WAL archive is damaged; writes of its seconds may be lost",
                  "segment=%s uploaded=%s error=%s", name,

@@ -293,8 +293,11 @@ static void find_gaps(const struct uploader *uploader, struct shard_state *state
     const struct coverage coverage = tide__state_coverage(state);
 
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
-        const bool is_published = tide__history_has_flush(uploader->ingester, note->shard, signal,
-                                                          coverage.of[signal].index);
+        /* A flush that covers nothing, as in a replay, still shortens a gap that stays open. */
+        const bool is_published = exposure->gaps[signal].log_index == 0
+                                      ? tide__history_has_flush(uploader->ingester, note->shard,
+                                                                signal, coverage.of[signal].index)
+                                      : tide__history_is_published(uploader->ingester, note->shard);
         struct backlog backlog;
 
         tide__backlog_copy(state, signal, false, &backlog);

@@ -682,6 +682,8 @@ enum writer_role tide__history_role(struct tide_ingester *ingester, uint32_t sha
 /* Returns whether this node has stored a manifest of a shard from after its last split, if any. */
 bool tide__history_has_split(struct tide_ingester *ingester, uint32_t shard,
                              const struct shard_state *state);
+/* Returns whether the manifests have all changes of a shard that this node leads. */
+bool tide__history_is_published(struct tide_ingester *ingester, uint32_t shard);
 /* Returns whether the manifests of a shard that this node leads have the flush with an index as the
  * last one that covers records of a signal. */
 bool tide__history_has_flush(struct tide_ingester *ingester, uint32_t shard,

@@ -602,6 +602,14 @@ bool tide__history_has_split(struct tide_ingester *ingester, uint32_t id,
     return published >= tide__state_last_child(state);
 }
 
+bool tide__history_is_published(struct tide_ingester *ingester, uint32_t id)
+{
+    const struct shard_visits *shard = atomic_load(&ingester->history->shards[id]);
+
+    return shard != NULL && atomic_load(&shard->writer.published_version) ==
+                                atomic_load(&ingester->history_versions[id]);
+}
+
 bool tide__history_has_flush(struct tide_ingester *ingester, uint32_t id,
                              enum tide_signal_id signal, uint64_t index)
 {
