@@ -289,6 +289,7 @@ static enum tide_err toy_apply(void *context, void *to, struct tide_apply *apply
         if (r.time_ms < bounds.oldest_ms || r.time_ms > bounds.newest_ms)
             continue;
         tide_buf_add(&head->records, &r, RECORD_BYTES);
+        apply->earliest_ms = r.time_ms < apply->earliest_ms ? r.time_ms : apply->earliest_ms;
         if (r.time_ms < bounds.sealed_ms) {
             tide_buf_add(&head->deferred, &r, RECORD_BYTES);
             tide_shard_deferred_add(applier->shard, 1);

@@ -446,7 +446,7 @@ static void test_flush__a_replacement_counts_only_for_what_is_there(void **state
     put_object(a, "t/0/merged-1.block");
     put_object(a, "t/0/merged-2.block");
     /* Something was deleted since. The merge does not know, so it is still hidden afterwards. */
-    tide__deletion_write(TIDE__ITEM_DELETE, &tombstone, 0, 0, &item);
+    tide__deletion_write(TIDE__ITEM_DELETE, &tombstone, &item);
     assert_int_equal(propose(a, 0, &item, NULL), TIDE_OK);
     assert_int_equal(count_blocks(a).tombstones, 1);
     /* One of the new blocks is not there any more. */
@@ -542,7 +542,7 @@ static void test_flush__a_block_without_deleted_samples_ends_the_tombstone(void 
 
     fill(a, "x", flush_now_ms - 9 * HOUR_MS);
     assert_int_equal(flush_all(a), TIDE_OK);
-    tide__deletion_write(TIDE__ITEM_DELETE, &tombstone, 0, 0, &item);
+    tide__deletion_write(TIDE__ITEM_DELETE, &tombstone, &item);
     assert_int_equal(propose(a, 0, &item, NULL), TIDE_OK);
     assert_int_equal(count_blocks(a).tombstones, 1);
     assert_int_equal(catalog->list(catalog->context, 0, &sink, &seen, NULL), TIDE_OK);
@@ -671,7 +671,7 @@ static void test_flush__items_of_one_entry_have_an_order(void **state)
                      replacement(arena, seen, tide_slice_str(names.list[0]), &merged, 1),
                      &both.items[0]);
     tide_arena_free(arena);
-    tide__deletion_write(TIDE__ITEM_DELETE, &tombstone, 0, 0, &both.items[1]);
+    tide__deletion_write(TIDE__ITEM_DELETE, &tombstone, &both.items[1]);
     assert_int_equal(tide_raft_group_call(both.shard->group, propose_both, &both), TIDE_OK);
     while (atomic_load(&both.done) < 2)
         sched_yield();

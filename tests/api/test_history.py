@@ -163,7 +163,7 @@ class History(unittest.TestCase):
         new = self.start(args=take_over(2))
         history.check(new)
         self.assertEqual(counts(new, tenant="b"), ALL)
-        self.assertNotRegex(new.whole_log(), "active lately|samples of its own")
+        self.assertNotRegex(new.whole_log(), "active lately|keeps its heads")
 
         write(new, OLD_MS, "c")
         self.assertEqual(command(new, "handover"), (0, SUCCESSOR % 4))
@@ -352,7 +352,6 @@ class History(unittest.TestCase):
         flush(self.restart(original, take_over()))
         history.check(original)
         self.assertEqual(counts(original, tenant="b"), ALL)
-        original.wait_for_log("samples of its own")
         self.pass_time_until(lambda: clone.metrics()["tide_ingester_fenced_shards"] == 2)
 
     def test_an_undelete_does_not_repeat_a_deletion_that_was_undone(self):

@@ -26,6 +26,12 @@ static bool is_reader(const struct adoption *adoption)
     return tide__stores_are_read_only(adoption->ingester);
 }
 
+/* Returns whether the shard has been a writer with pushes of its own. */
+static bool has_heads(const struct adoption *adoption)
+{
+    return !is_reader(adoption) && !atomic_load(&adoption->state->is_attaching);
+}
+
 static struct last_manifest known_manifest(const struct adoption *adoption)
 {
     struct last_manifest known;
@@ -50,9 +56,11 @@ static enum tide_err restrict_chain(const struct adoption *adoption, struct chai
         return tide_diag_err(diag, TIDE_ERR_EXISTS,
                              "the manifests of shard %u belong to another installation",
                              chain->last.shard);
-    /* On the ingesters' disks, an ancestor's manifests may outlive those of the shard. */
+    /* An ancestor's manifests may outlive those of the shard. Only a new installation on a common
+     * store has nothing else to go on from. */
     if ((written->first > own->first || written->last < own->last) &&
-        chain->last.shard != adoption->shard && tide__store_is_replicated(adoption->ingester))
+        chain->last.shard != adoption->shard &&
+        (tide__store_is_replicated(adoption->ingester) || has_heads(adoption)))
         return TIDE_END;
     if (written->first == own->first && written->last < own->last && is_reader(adoption))
         return tide_diag_err(diag, TIDE_ERR_CONFLICT,
@@ -218,9 +226,11 @@ static bool gives_up_blocks(const struct history *own, const struct history *mer
     return false;
 }
 
-/* Proposes the merged history, and that the shard knows the manifest from now on. */
+/* Proposes the merged history, and that the shard knows the manifest from now on. old_heads is NULL
+ * if no other copy has gone on from its heads. */
 static enum tide_err propose(const struct adoption *adoption, const struct chain *chain,
-                             const struct history *own, const struct merge *merge)
+                             const struct history *own, const struct merge *merge,
+                             const struct old_heads *old_heads)
 {
     struct last_manifest adopted = {.origin = is_reader(adoption) ? MANIFEST_FOLLOWED
                                                                   : MANIFEST_RECOVERING,
@@ -239,6 +249,8 @@ static enum tide_err propose(const struct adoption *adoption, const struct chain
     edit.coverage = tide__coverage_to_message(&merge->merged.coverage,
                                               merge->merged.marked.archive_floor, &coverage);
     edit.replays = begins_replay(adoption);
+    edit.restarts_totals = old_heads != NULL && tide_format() >= TIDE_FORMAT_0_5;
+    edit.is_contained = edit.restarts_totals && old_heads->is_contained;
     if (!is_reader(adoption)) {
         edit.settings = chain->description->settings;
         edit.begins_incarnation =
@@ -303,13 +315,38 @@ static enum tide_err copy_without_flush(const struct adoption *adoption, struct 
     return err;
 }
 
-/* Returns whether clients have written samples to the shard that a copy of it may have, too. */
-static bool has_own_samples(const struct adoption *adoption)
+/* Returns whether clients have written to the heads of the shard. */
+static bool has_client_writes(const struct adoption *adoption)
 {
-    struct backlog backlog;
+    struct backlog backlog = {.has_client_writes = false};
 
-    tide__backlog_copy(adoption->state, TIDE_SIGNAL_METRICS, false, &backlog);
+    for (enum tide_signal_id id = 0; id < TIDE_SIGNALS && !backlog.has_client_writes; id++)
+        tide__backlog_copy(adoption->state, id, false, &backlog);
     return backlog.has_client_writes;
+}
+
+/* Makes the heads give up what the other copy has flushed or deleted of them. */
+static enum tide_err drop_old_heads(const struct adoption *adoption, const struct chain *chain,
+                                    struct old_heads *out)
+{
+    const struct lineage lineage = tide__state_lineage(adoption->state);
+    struct old_heads_facts facts = {.own = &lineage,
+                                    .foreign_tenures = &chain->tenures,
+                                    .foreign_coverage = &chain->history.coverage,
+                                    .is_store_ahead =
+                                        chain->last.id.number > known_manifest(adoption).id.number};
+    const enum tide_err err = keeps_more(adoption->state, chain, &facts.keeps_more);
+
+    *out = tide__old_heads_decide(&facts);
+    if (err != TIDE_OK || out->is_contained)
+        return err == TIDE_OK ? tide__old_heads_drop(adoption, out, &chain->history) : err;
+    TIDE_CODE_PROBE("manifest: heads have pushes that the store's writer has not had");
+    if (has_client_writes(adoption))
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "a shard keeps its heads, which may have writes that the store lacks; repeat the "
+                 "deletions that they have missed",
+                 "shard=%u", adoption->shard);
+    return TIDE_OK;
 }
 
 static enum tide_err merge_to_follow(const struct adoption *adoption, const struct chain *chain,
@@ -347,36 +384,25 @@ static enum tide_err merge_to_write(const struct adoption *adoption, const struc
 static enum tide_err adopt_chain(const struct adoption *adoption, const struct chain *chain,
                                  struct tide_diag *diag)
 {
-    struct shard_state *state = adoption->state;
     struct lookup lookup = {adoption, &chain->history.live, diag};
     struct history own = {.kv = {0}};
     struct merge merge = {
         .own = &own, .foreign = &chain->history, .exists = exists_in_store, .context = &lookup};
-    const bool has_heads = !is_reader(adoption) && !atomic_load(&state->is_attaching);
-    const bool may_overlap =
-        has_heads && has_own_samples(adoption) && chain->history.live.count > 0;
-    enum tide_err err = copy_without_flush(adoption, &own);
+    const bool had_heads = has_heads(adoption);
+    struct old_heads old_heads;
+    enum tide_err err = had_heads ? drop_old_heads(adoption, chain, &old_heads) : TIDE_OK;
 
+    if (err == TIDE_OK)
+        err = copy_without_flush(adoption, &own);
     if (err == TIDE_OK)
         err = is_reader(adoption) ? merge_to_follow(adoption, chain, &merge, diag)
                                   : merge_to_write(adoption, chain, &merge);
     if (err == TIDE_OK)
         err = adopt_kv(adoption, &own.kv, &chain->history.kv, is_reader(adoption));
     if (err == TIDE_OK)
-        err = propose(adoption, chain, &own, &merge);
+        err = propose(adoption, chain, &own, &merge, had_heads ? &old_heads : NULL);
     if (err == TIDE_OK)
         log_adopted(adoption, chain, &merge);
-    if (err == TIDE_OK && has_heads)
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "a shard goes on with its own heads; repeat the deletions that they have missed, "
-                 "and note that span metrics may show a false counter reset",
-                 "shard=%u", adoption->shard);
-    if (err == TIDE_OK && may_overlap)
-        tide_log(
-            TIDE_LOG_WARN, "ingester",
-            "a shard with samples of its own has adopted blocks; if they are of a copy of this "
-            "data directory, the last seconds of an HA pair before the copy may count twice",
-            "shard=%u", adoption->shard);
     tide__merge_deinit(&merge);
     tide__history_deinit(&own);
     return err;
@@ -445,7 +471,7 @@ static enum tide_err adopt_repair(const struct adoption *adoption, const struct 
     if (err == TIDE_OK)
         err = tide__merge_as_repair(&merge);
     if (err == TIDE_OK)
-        err = propose(adoption, chain, &own, &merge);
+        err = propose(adoption, chain, &own, &merge, NULL);
     if (err == TIDE_OK)
         log_adopted(adoption, chain, &merge);
     tide__merge_deinit(&merge);
@@ -535,53 +561,14 @@ static enum tide_err list_nearest(const struct adoption *adoption, struct tide_o
     return err;
 }
 
-/* Returns TIDE_END unless a repair has written the last of some manifests. */
-static enum tide_err check_repaired(struct tide_objects *store,
-                                    const struct tide_manifest_list *manifests,
-                                    struct tide_diag *diag)
-{
-    const struct tide_manifest_object *last = tide_manifests_last(manifests);
-    const History__Description *description;
-    struct tide_arena *arena;
-    enum tide_err err;
-
-    if (last == NULL || !last->is_snapshot)
-        return TIDE_END;
-    arena = tide_arena_new(0);
-    if (arena == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    err = tide__snapshot_description(store, last, arena, &description, diag);
-    if (err == TIDE_OK && description->repaired == NULL)
-        err = TIDE_END;
-    tide_arena_free(arena);
-    return err;
-}
-
-/* Returns whether another writer has written the last of some manifests since the shard began. */
-static bool is_of_later_epoch(const struct adoption *adoption,
-                              const struct tide_manifest_list *manifests)
-{
-    const struct tide_manifest_object *last = tide_manifests_last(manifests);
-
-    return last != NULL && tide_manifest_epoch(last->id) > known_manifest(adoption).epoch;
-}
-
-enum tide_err tide__adopt_ancestor(const struct adoption *adoption, struct tide_diag *diag)
+enum tide_err tide__adopt_nearest(const struct adoption *adoption, struct tide_diag *diag)
 {
     struct tide_objects *store = tide__store(adoption->ingester);
     struct tide_manifest_list manifests = {0};
     enum tide_err err = store == NULL ? TIDE_END : list_nearest(adoption, store, &manifests, diag);
 
-    if (err == TIDE_OK && !is_of_later_epoch(adoption, &manifests))
-        err = check_repaired(store, &manifests, diag);
     if (err == TIDE_OK)
-        err = tide__adopt(adoption, &manifests, diag);
-    else if (err == TIDE_END && manifests.count > 0)
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "a shard was split off after the last manifest, and keeps its own blocks; if a "
-                 "copy of these data directories has written to the store since, stop now, and "
-                 "take over with empty ones",
-                 "shard=%u", adoption->shard);
+        err = manifests.count == 0 ? TIDE_END : tide__adopt(adoption, &manifests, diag);
     tide_mem_free(manifests.list);
     return err;
 }
@@ -607,13 +594,9 @@ static enum tide_err begin_empty(const struct adoption *adoption)
 
 enum tide_err tide__attach(const struct adoption *adoption, struct tide_diag *diag)
 {
-    struct tide_objects *store = tide__store(adoption->ingester);
-    struct tide_manifest_list manifests = {0};
-    enum tide_err err = store == NULL ? TIDE_END : list_nearest(adoption, store, &manifests, diag);
+    const struct tide_objects *store = tide__store(adoption->ingester);
+    const enum tide_err err = tide__adopt_nearest(adoption, diag);
 
-    if (err == TIDE_OK)
-        err = manifests.count == 0 ? TIDE_END : tide__adopt(adoption, &manifests, diag);
-    tide_mem_free(manifests.list);
     if (err == TIDE_END && store != NULL &&
         tide_objects_cold(adoption->ingester->options.objects) != NULL)
         return TIDE_ERR_CONFLICT; /* That may have a manifest, and is about to become the store. */

@@ -25,8 +25,11 @@ static enum tide_err apply(void *context, const History__Manifest *manifest)
     struct chain *chain = reading->chain;
     enum tide_err err = TIDE_OK;
 
-    if (manifest->id->number == chain->last.id.number)
+    if (manifest->id->number == chain->last.id.number) {
         chain->has_rival = tide__stored_manifest_has_rival(reading->manifests, manifest);
+        chain->tenures =
+            tide__tenures_from_message(manifest->logged == NULL ? NULL : manifest->logged->tenures);
+    }
     if (manifest->description.len > 0)
         err = tide_manifest_description(manifest, chain->arena, &chain->description);
     return err == TIDE_OK ? tide__history_apply(&chain->history, manifest) : err;

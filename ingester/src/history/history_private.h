@@ -172,6 +172,7 @@ struct chain {
     const History__Description *description;
     struct tide_arena *arena; /* Holds the description. */
     bool has_rival;           /* Its last manifest has a rival. */
+    struct tenures tenures;   /* Those of its last manifest. */
 };
 /* Returns tide__manifest_has_rival() for a manifest that has been read. */
 bool tide__stored_manifest_has_rival(const struct tide_manifest_list *manifests,
@@ -386,23 +387,45 @@ struct adoption {
     struct existence_cache *cache; /* Lasts from one try to the next. NULL: there is none. */
 };
 /* Makes the shard adopt the newest of its listed manifests, of which there is at least one. Returns
- * TIDE_END if that is of an ancestor in the peer store, and lacks the shard's keys. Errors
+ * TIDE_END if that is of an ancestor, lacks the shard's keys, and is not needed. Errors
  * with diag: TIDE_ERR_EXISTS, it is of another installation, or from after an unknown split;
  * TIDE_ERR_CONFLICT, a reader has to repeat that split first; those of tide__takeover_check(),
  * tide__chain_read(), tide__merge() and tide__history_edit(). */
 TIDE_CHECK_RESULT enum tide_err tide__adopt(const struct adoption *adoption,
                                             const struct tide_manifest_list *manifests,
                                             struct tide_diag *diag);
-/* Makes a shard without manifests adopt that of its nearest ancestor, if a later writer or a repair
- * has written it. Neither has known the split then. Returns TIDE_END otherwise. Errors with diag:
+/* Makes a shard adopt its newest manifest, or else that of its nearest ancestor, whose writer may
+ * not have known the split. Returns TIDE_END if there is none with its keys. Errors with diag:
  * those of tide__adopt(). */
-TIDE_CHECK_RESULT enum tide_err tide__adopt_ancestor(const struct adoption *adoption,
-                                                     struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__adopt_nearest(const struct adoption *adoption,
+                                                    struct tide_diag *diag);
 /* Makes an attaching shard adopt the first manifest that has its keys: its own or that of an
  * ancestor. Without any it begins empty.
  * Errors with diag: those of tide__adopt(). */
 TIDE_CHECK_RESULT enum tide_err tide__attach(const struct adoption *adoption,
                                              struct tide_diag *diag);
+
+/* ---- old_heads.c ---- */
+
+struct old_heads_facts {
+    const struct lineage *own;
+    const struct tenures *foreign_tenures;
+    const struct coverage *foreign_coverage;
+    bool is_store_ahead; /* The foreign manifest is later than the last one of the shard. */
+    bool keeps_more;     /* The retention of the shard keeps something that the other does not. */
+};
+
+/* What the heads of a shard give up before it adopts a manifest. */
+struct old_heads {
+    bool is_contained;      /* The other copy has had the pushes of the shard's last tenure. */
+    uint64_t catalog_index; /* The heads have missed the tombstones with a higher index. */
+    int64_t flushed_before_ms[TIDE_SIGNALS]; /* The store has what is left of earlier items. */
+};
+struct old_heads tide__old_heads_decide(const struct old_heads_facts *facts);
+/* Errors: TIDE_ERR_NOT_LEADER; those of tide__delete_old_items(). */
+TIDE_CHECK_RESULT enum tide_err tide__old_heads_drop(const struct adoption *adoption,
+                                                     const struct old_heads *decision,
+                                                     const struct history *foreign);
 
 /* ---- follow_splits.c ---- */
 
@@ -449,6 +472,8 @@ struct manifest_writer {
     /* Until then, by tide_clock_mono_ms(), earlier manifests are not kept: a purge has asked for
      * that, because their tombstones may name persons. */
     int64_t purged_until_ms;
+
+    uint64_t tenure; /* The id of its last one. 0: it has had none. */
 
     /* The chain that this process writes. last.number is 0 if there is none. */
     struct tide_manifest_id last;

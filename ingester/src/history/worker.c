@@ -303,6 +303,9 @@ static enum tide_err visit(struct history_worker *worker, uint32_t id,
     atomic_store(&shard->seen_version, version);
     atomic_store(&shard->seen_verdict, atomic_load(&worker->replicas.version));
     err = step_locked(worker, &shard->writer, &cause);
+    const enum writer_role role = (enum writer_role)atomic_load(&shard->writer.role);
+
+    atomic_store(&ingester->is_fenced[id], role == WRITER_READ_ONLY || tide__role_is_fenced(role));
     if (err != TIDE_ERR_CONFLICT && err != TIDE_ERR_NOT_LEADER &&
         !atomic_exchange(&ingester->is_compared[id], true) && err == TIDE_OK)
         atomic_store(&ingester->comparison_progress_ms, tide_clock_mono_ms());
@@ -428,8 +431,6 @@ static void visit_shards(struct history_worker *worker, struct sweep *sweep)
         if (sweep != NULL)
             tide__sweep_shard(sweep, id, atomic_load(&shard->may_delete));
         role = (enum writer_role)atomic_load(&shard->writer.role);
-        atomic_store(&ingester->is_fenced[id],
-                     role == WRITER_READ_ONLY || tide__role_is_fenced(role));
         /* A copy from before a handover still accepts writes, and so needs the alert. */
         fenced_count += tide__role_is_fenced(role) && !tide__history_is_handed_over(ingester, id);
         restorable_bytes += atomic_load(&shard->restorable_bytes);

@@ -257,6 +257,19 @@ static uint64_t hash_of(struct tide_slice description)
     return tide_hash64(description, tide_format());
 }
 
+/* Returns the tenures of a manifest. That of this process goes on unless the log has another. */
+static struct tenures next_tenures(const struct comparison *comparison, struct tide_manifest_id id)
+{
+    struct manifest_writer *writer = comparison->writer;
+    const struct lineage lineage = tide__state_lineage(comparison->state);
+
+    if (comparison->is_replicated || tide_format() < TIDE_FORMAT_0_5)
+        return (struct tenures){.count = 0};
+    if (lineage.tenures.count == 0 || lineage.tenures.ids[0] != writer->tenure)
+        writer->tenure = tide_hash64(TIDE_MAP_KEY(id), 0);
+    return tide__tenures_next(&lineage.tenures, writer->tenure);
+}
+
 /* Logs the id of a manifest, stores it, and applies it to the writer's copy. */
 static enum tide_err put(const struct comparison *comparison, struct tide_manifest_id id,
                          const struct history_changes *changes, struct tide_slice description)
@@ -267,7 +280,9 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
     const struct tide_manifest_object object = {
         .shard = writer->shard, .id = id, .is_snapshot = description.len > 0};
     const struct tide_manifest_object none = {.shard = writer->shard};
+    const struct tenures tenures = next_tenures(comparison, id);
     History__Manifest manifest;
+    History__Tenures tenures_message;
     struct last_manifest_message item;
     struct coverage_message coverage;
     uint64_t bytes = 0;
@@ -282,6 +297,8 @@ static enum tide_err put(const struct comparison *comparison, struct tide_manife
     last.catalog_index = changes->catalog_index;
     tide__last_manifest_to_message(&last, &item);
     item.message.ends_cold_store = comparison->is_tiering;
+    tide__tenures_to_message(&tenures, &tenures_message);
+    item.message.tenures = tenures.count == 0 ? NULL : &tenures_message;
     history__manifest__init(&manifest);
     manifest.format_level = tide_format();
     manifest.program = (char *)(uintptr_t)tide_format_program_version();
@@ -484,7 +501,7 @@ static enum tide_err adopt(struct comparison *comparison)
                                       &writer->existence};
     const enum tide_err err = comparison->manifests.count > 0
                                   ? tide__adopt(&adoption, &comparison->manifests, comparison->diag)
-                                  : tide__adopt_ancestor(&adoption, comparison->diag);
+                                  : tide__adopt_nearest(&adoption, comparison->diag);
     /* A reader begins again if the writer has deleted a block meanwhile. */
     const bool was_overtaken =
         err == TIDE_ERR_CONFLICT ||

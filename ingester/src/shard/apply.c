@@ -122,6 +122,7 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, size_t
     TIDE_ASSERT(apply->result.err == TIDE_OK); /* Only `decode` may reject a whole push. */
     apply->result.index = index;
     tide__head_note_push(head, apply);
+    tide__lineage_note_push(shard->state, signal->id, apply);
     tide__backlog_add(shard, signal, apply, head->ref_base);
     atomic_fetch_add_explicit(&head->written_bytes, logged_bytes, memory_order_relaxed);
     atomic_fetch_add_explicit(&shard->written_bytes, logged_bytes, memory_order_relaxed);
@@ -158,6 +159,7 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
     const uint8_t kind = item.len == 0 ? 0 : item.ptr[0];
     struct tide_apply apply = {.push = item,
                                .keys = TIDE_KEYS_NONE,
+                               .earliest_ms = INT64_MAX,
                                .no_new_series = kind == TIDE__ITEM_NO_NEW_SERIES,
                                .is_replayed = kind == TIDE__ITEM_REPLAYED,
                                .has_client = token != NULL};
@@ -185,6 +187,15 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
         tide__proposal_done(token, index, &apply.result);
     tide_buf_deinit(&decompressed);
     return err;
+}
+
+/* Implements tide_raft_app.note_term. */
+static void shard_note_term(void *context, uint64_t term)
+{
+    struct tide_shard *shard = context;
+
+    shard->applied_term = term;
+    tide__lineage_note_term(shard);
 }
 
 /* Implements tide_raft_app.paused. */
@@ -229,6 +240,7 @@ struct tide_raft_app tide__shard_app(struct tide_shard *shard)
 {
     return (struct tide_raft_app){.context = shard,
                                   .apply = shard_apply,
+                                  .note_term = shard_note_term,
                                   .readable = tide__item_readable,
                                   .paused = shard_paused,
                                   .skipped = tide__entry_skipped,

@@ -7,6 +7,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/code_probe.h"
+#include "tide/base/integer.h"
 #include "tide/base/units.h"
 #include "tide/signal/item_ids.h"
 
@@ -131,11 +132,16 @@ enum tide_err tide__apply_deletion(struct tide_shard *shard, uint8_t kind,
     if (message->tombstone != NULL)
         err = tide_tombstone_from_message(message->tombstone, arena, &t);
     if (err == TIDE_OK) {
+        const int64_t written_from_ms = shard->state->lineage.written_from_ms[t.signal];
+
+        if (message->is_of_old_items && t.max_ms >= written_from_ms)
+            t.max_ms = tide_saturating_add(written_from_ms, -1);
         tide__head_note_deletion(tide__state_head_find(shard->state, t.signal, t.tenant));
         /* The tombstone comes first, so that no reader finds deleted items in a block. */
         if (all || kind == TIDE__ITEM_DELETE_BLOCKS)
             err = delete_in_blocks(shard, message, &t, outcome);
-        if (err == TIDE_OK && *outcome == TIDE_OK && kind != TIDE__ITEM_DELETE_BLOCKS)
+        if (err == TIDE_OK && *outcome == TIDE_OK && kind != TIDE__ITEM_DELETE_BLOCKS &&
+            (!message->is_of_old_items || t.min_ms <= t.max_ms))
             err = delete_in_head(shard->state, &deletion);
         tide_tombstone_release(&t);
     }
@@ -145,30 +151,43 @@ enum tide_err tide__apply_deletion(struct tide_shard *shard, uint8_t kind,
 
 /* ---- Requests ---- */
 
-void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, uint32_t first_key,
-                          uint32_t last_key, struct tide_buf *item)
+static void write_item(uint8_t kind, const struct tide_tombstone *t, Store__Deletion deletion,
+                       struct tide_buf *item)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    Store__Deletion deletion = STORE__DELETION__INIT;
 
     deletion.tombstone = arena == NULL ? NULL : tide_tombstone_to_message(t, arena);
-    deletion.first_key = first_key;
-    deletion.last_key = last_key;
     deletion.takes_index = true;
     item->failed = item->failed || deletion.tombstone == NULL;
     tide__item_write(kind, &deletion, item);
     tide_arena_free(arena);
 }
 
-/* Implements tide_deletion_sink.step. */
-static enum tide_err propose_step(void *shard, const struct tide_deletion *step)
+void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, struct tide_buf *item)
 {
+    write_item(kind, t, (Store__Deletion)STORE__DELETION__INIT, item);
+}
+
+/* The steps of one deletion in the heads. */
+struct steps {
+    struct tide_shard *shard;
+    bool is_of_old_items;
+};
+
+/* Implements tide_deletion_sink.step. */
+static enum tide_err propose_step(void *context, const struct tide_deletion *step)
+{
+    const struct steps *steps = context;
+    Store__Deletion deletion = STORE__DELETION__INIT;
     struct tide_buf item = {0};
 
     TIDE_ASSERT(step->items != step->attachments);
-    tide__deletion_write(step->items ? TIDE__ITEM_DELETE_PART : TIDE__ITEM_DELETE_ATTACHMENTS,
-                         step->tombstone, step->keys.first, step->keys.last, &item);
-    return tide__shard_propose_wait(shard, &item, NULL);
+    deletion.first_key = step->keys.first;
+    deletion.last_key = step->keys.last;
+    deletion.is_of_old_items = steps->is_of_old_items;
+    write_item(step->items ? TIDE__ITEM_DELETE_PART : TIDE__ITEM_DELETE_ATTACHMENTS,
+               step->tombstone, deletion, &item);
+    return tide__shard_propose_wait(steps->shard, &item, NULL);
 }
 
 static size_t regex_count(const struct tide_tombstone *t)
@@ -209,30 +228,40 @@ static bool has_room(struct shard_state *state, const struct tide_tombstone *t)
 }
 
 /* Proposes the steps that come before the last one. */
-static enum tide_err propose_plan(struct tide_shard *shard, const struct tide_tombstone *t)
+static enum tide_err propose_plan(struct steps steps, const struct tide_tombstone *t)
 {
-    struct shard_state *state = tide__shard_state(shard);
+    struct shard_state *state = tide__shard_state(steps.shard);
     struct head *head = tide__state_head_use(state, t->signal, t->tenant);
     enum tide_err err = TIDE_OK;
 
     if (head != NULL)
         err = head->signal->deletions->delete_plan(
-            head->data, t, &(struct tide_deletion_sink){shard, propose_step});
+            head->data, t, &(struct tide_deletion_sink){&steps, propose_step});
     tide__state_head_unref(head);
     tide__state_unref(state);
     return err;
 }
 
-enum tide_err tide__delete_in_heads(struct tide_shard *shard, const struct tide_tombstone *t)
+static enum tide_err delete_in_heads(struct steps steps, const struct tide_tombstone *t)
 {
     const struct tide_deletion items = {.tombstone = t, .items = true, .keys = TIDE_KEYS_ALL};
     const struct tide_deletion attachments = {.tombstone = t, .attachments = true};
-    enum tide_err err = propose_plan(shard, t);
+    enum tide_err err = propose_plan(steps, t);
 
     if (err != TIDE_OK || tide_tombstone_has_regex(t))
         return err;
-    err = propose_step(shard, &items);
-    return err == TIDE_OK ? propose_step(shard, &attachments) : err;
+    err = propose_step(&steps, &items);
+    return err == TIDE_OK ? propose_step(&steps, &attachments) : err;
+}
+
+enum tide_err tide__delete_in_heads(struct tide_shard *shard, const struct tide_tombstone *t)
+{
+    return delete_in_heads((struct steps){.shard = shard}, t);
+}
+
+enum tide_err tide__delete_old_items(struct tide_shard *shard, const struct tide_tombstone *t)
+{
+    return delete_in_heads((struct steps){.shard = shard, .is_of_old_items = true}, t);
 }
 
 static enum tide_err delete_from(struct tide_shard *shard, const struct tide_tombstone *t)
@@ -246,13 +275,13 @@ static enum tide_err delete_from(struct tide_shard *shard, const struct tide_tom
         err = TIDE_ERR_UNAVAILABLE;
     tide__state_unref(state);
     if (err == TIDE_OK)
-        err = propose_plan(shard, t);
+        err = propose_plan((struct steps){.shard = shard}, t);
     if (err != TIDE_OK)
         return err;
     tide__deletion_write(t->item_ids.len > 0           ? TIDE__ITEM_DELETE_IDS
                          : tide_tombstone_has_regex(t) ? TIDE__ITEM_DELETE_BLOCKS
                                                        : TIDE__ITEM_DELETE,
-                         t, 0, 0, &item);
+                         t, &item);
     return tide__shard_propose_wait(shard, &item, NULL);
 }
 

@@ -111,8 +111,19 @@ enum tide_err tide__apply_last_manifest(struct tide_shard *shard, uint64_t index
         tide__uploads_doubt(&state->uploads);
     last_manifest_set(state, message);
     last->log_index = index;
+    tide__lineage_set(state, message->tenures, shard->applied_term);
     pthread_rwlock_unlock(&state->lock);
     return TIDE_OK;
+}
+
+static void restart_totals(struct shard_state *state, bool is_contained)
+{
+    const int64_t *written_from_ms = state->lineage.written_from_ms;
+
+    TIDE__EACH_HEAD (head, state)
+        if (head->signal->totals != NULL)
+            head->signal->totals->restart(
+                head->data, is_contained ? written_from_ms[head->signal->id] : INT64_MIN);
 }
 
 static enum tide_err edit_locked(struct shard_state *state, uint32_t shard,
@@ -132,6 +143,10 @@ static enum tide_err edit_locked(struct shard_state *state, uint32_t shard,
         if (atomic_load(&state->is_attaching))
             state->manifest.origin = state->cold_manifest.origin = MANIFEST_RECOVERING;
         last_manifest_set(state, edit->adopted);
+        if (edit->restarts_totals)
+            restart_totals(state, edit->is_contained);
+        /* The coverage that it adopts says nothing of its own pushes, so it vouches for none. */
+        tide__lineage_set(state, NULL, 0);
         tide__uploads_doubt(&state->uploads);
         blocks->uptime_ms = edit->uptime_ms;
         if (blocks->last < edit->adopted->catalog_index)
@@ -200,6 +215,7 @@ void tide__history_state_write(struct shard_state *state, struct tide_buf *out)
     struct last_manifest_message last, cold;
     History__LastManifest *list[] = {&last.message, &cold.message};
     History__State message = HISTORY__STATE__INIT;
+    struct lineage_message lineage;
     struct tide_buf marked = {0};
 
     if (added_ms == NULL) {
@@ -221,6 +237,7 @@ void tide__history_state_write(struct shard_state *state, struct tide_buf *out)
     message.incarnation = state->incarnation;
     message.refuses_writes = atomic_load(&state->refuses_writes);
     message.is_attaching = atomic_load(&state->is_attaching);
+    message.lineage = tide__lineage_to_message(state, &lineage);
     tide_proto_write(&message, out);
     tide__uploads_write(&state->uploads, out);
     tide__archive_state_write(state, out);
@@ -249,6 +266,7 @@ static enum tide_err restore(struct shard_state *state, uint32_t shard,
             return TIDE_ERR_NO_MEMORY;
     state->blocks.uptime_ms = message->uptime_ms;
     state->incarnation = message->incarnation;
+    tide__lineage_restore(state, message->lineage);
     atomic_store(&state->refuses_writes, message->refuses_writes);
     atomic_store(&state->is_attaching, message->is_attaching);
     err = tide__archive_state_restore(state, message->archive);

@@ -10,6 +10,7 @@
 #include "catalog_private.h"
 #include "command_table_private.h"
 #include "kv_private.h"
+#include "lineage_private.h"
 #include "log_time_private.h"
 #include "owner_tables_private.h"
 #include "quota_table_private.h"
@@ -160,6 +161,7 @@ struct shard_state {
     struct uploads uploads;
     struct last_manifest manifest;
     struct last_manifest cold_manifest; /* See legacy_cold_store.c. */
+    struct lineage lineage;
     /* It changes when the log may have lost entries, and with them the ids of manifests. */
     uint64_t incarnation;
     _Atomic bool refuses_writes; /* A handover has begun: see blocks/handover.c. */
@@ -172,6 +174,9 @@ struct shard_state {
     /* For the applier alone: the loop thread of the shard, or the thread that restores it before
      * that. */
     uint64_t next_index; /* The next item is of this entry of the log, or of a later one. */
+    struct {
+        uint64_t log_index, catalog_index;
+    } last_push; /* For the lineage. */
     /* These two change under lock, so that readers may look at their selectors. */
     struct shard_settings settings;
     struct grace grace;
@@ -237,6 +242,7 @@ struct tide_shard {
     _Atomic uint32_t needs; /* First byte of the log item of a newer program before which the shard
                                has stopped; 0: it has not. Relaxed. */
     _Atomic uint64_t term;  /* The term when the leader last changed. Relaxed. */
+    uint64_t applied_term;  /* That of the entry that is being applied. For the applier alone. */
     /* The replica has applied all that was acknowledged before this time of tide_clock_mono_ns().
      */
     _Atomic int64_t confirmed_ns;
@@ -972,6 +978,12 @@ bool tide__kv_key_is_durable(const struct tide_ingester *ingester, struct tide_s
 TIDE_CHECK_RESULT enum tide_err tide__apply_put(struct tide_shard *shard, uint64_t index,
                                                 const Store__Put *put, enum tide_err *outcome);
 
+/* ---- query_pinning.c ---- */
+
+/* The disks may have gone back to a snapshot. Only the leader's first look at the store shows that,
+ * and begins the replay of what the shard lacks. Returns whether reads still wait for that look. */
+bool tide__awaits_comparison(struct tide_ingester *ingester, uint32_t shard);
+
 /* ---- delete.c ---- */
 
 /* Applies a deletion; the kind of its item says what it is for. *outcome: the result for the
@@ -983,14 +995,16 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_deletion(struct tide_shard *shard, u
  * tide_deletion_ops.delete_plan and of the log. */
 TIDE_CHECK_RESULT enum tide_err tide__delete_in_heads(struct tide_shard *shard,
                                                       const struct tide_tombstone *t);
+/* Does the same, but only before lineage.written_from_ms, as that is when a step is applied. */
+TIDE_CHECK_RESULT enum tide_err tide__delete_old_items(struct tide_shard *shard,
+                                                       const struct tide_tombstone *t);
 /* Refuses what tide_ingester_delete() would, before anything is done for it. Errors, with diag:
  * TIDE_ERR_INVALID, TIDE_ERR_LIMIT. */
 TIDE_CHECK_RESULT enum tide_err tide__deletion_check(struct tide_ingester *ingester, uint32_t id,
                                                      const struct tide_tombstone *tombstone,
                                                      struct tide_diag *diag);
-/* Writes the item of a deletion; the keys are for TIDE__ITEM_DELETE_PART. */
-void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, uint32_t first_key,
-                          uint32_t last_key, struct tide_buf *item);
+/* Writes the item of a deletion in all keys. */
+void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, struct tide_buf *item);
 
 /* ---- block_reader_epochs.c ---- */
 

@@ -129,6 +129,13 @@ static void visit_heads(struct tide_shard *shard, uint32_t number, enum tide_sig
     tide__state_unref(state);
 }
 
+/* What is derived from the heads of a snapshot would contradict what the store has since. */
+static bool may_derive(struct tide_shard *shard)
+{
+    return tide__shard_proposes(shard) && !tide__awaits_comparison(shard->ingester, shard->id) &&
+           !atomic_load(&shard->ingester->is_fenced[shard->id]);
+}
+
 static void visit_shards(struct tide_ingester *ingester, enum tide_signal_id signal,
                          const struct visitor *visitor)
 {
@@ -137,7 +144,7 @@ static void visit_shards(struct tide_ingester *ingester, enum tide_signal_id sig
 
         if (shard == NULL)
             continue;
-        if (visitor->any != NULL || tide__shard_proposes(shard))
+        if (visitor->any != NULL || may_derive(shard))
             visit_heads(shard, i, signal, visitor);
         tide__shard_release(shard);
     }

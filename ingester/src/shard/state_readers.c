@@ -46,6 +46,15 @@ uint64_t tide__state_last_manifest(struct shard_state *state, struct tide_object
     return incarnation;
 }
 
+struct lineage tide__state_lineage(struct shard_state *state)
+{
+    pthread_rwlock_rdlock(&state->lock);
+    const struct lineage lineage = state->lineage;
+
+    pthread_rwlock_unlock(&state->lock);
+    return lineage;
+}
+
 bool tide__state_keeps_more_than(struct shard_state *state, const struct shard_settings *other)
 {
     bool keeps_more;

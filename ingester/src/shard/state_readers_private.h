@@ -13,6 +13,7 @@
 
 struct head;
 struct last_manifest;
+struct lineage;
 struct tide_objects;
 struct shard_settings;
 struct shard_state;
@@ -104,6 +105,7 @@ enum upload_state tide__state_upload(struct shard_state *state, uint64_t id);
  * goes with it. */
 uint64_t tide__state_last_manifest(struct shard_state *state, struct tide_objects *store,
                                    struct last_manifest *out);
+struct lineage tide__state_lineage(struct shard_state *state);
 /* These return what tide__shard_settings_keep_less() does for a change from and to the settings in
  * force. */
 bool tide__state_keeps_more_than(struct shard_state *state, const struct shard_settings *other);

@@ -185,6 +185,7 @@ void disasters_roll_back(void)
 {
     struct disk *snapshots[INGESTERS_MAX] = {0};
     const bool is_recent = swarm_is_on("a recent snapshot", 40);
+    const bool is_written = is_recent || swarm_is_on("writes to a fenced snapshot", 50);
     int64_t snapshot_us, archived_us;
 
     /* A deletion that is in the snapshot but in no manifest would be applied after all later
@@ -202,9 +203,12 @@ void disasters_roll_back(void)
         sim_sleep(sim_between(0, 2 * ARCHIVE_DELAY_US));
     } else {
         move_on();
+        if (sim_one_in(2)) /* No flush may follow these, so only their tombstones tell of them. */
+            workload_await_deletions();
         await_bad_moment();
     }
     sim_log("disaster: all disks are rolled back");
+    workload_hold_changes(!is_written);
     stop_all();
     workload_hold_deletions(false);
     faults_heal_s3();
@@ -212,13 +216,14 @@ void disasters_roll_back(void)
     for (int i = 0; i < ingester_count; i++)
         sim_disk_restore(&sim_machines[i], snapshots[i]);
     queries_expect_results(false);
-    model_roll_back(snapshot_us, archived_us);
+    model_roll_back(snapshot_us, archived_us, is_written);
     cluster_expect_fences(true);
     start_all();
     if (sim_one_in(3))
         faults_fast_forward(SIM_HOUR);
     cluster_change_setting(next_takeover());
     await_adoption();
+    workload_hold_changes(false);
 }
 
 /* ---- Clones ---- */
@@ -391,7 +396,7 @@ void disasters_recover(void)
     survivor->cut_off = 0;
     queries_expect_results(false);
     await_silence(); /* Its late response may complete a write whose other part is lost. */
-    model_roll_back(current_us, stores_recovery_point("show"));
+    model_roll_back(current_us, stores_recovery_point("show"), true);
     if (ingester_count > 3) /* It lacks some shards. */
         model_lose_disks(0);
     if (!recover_without_all_but(survivor)) {

@@ -269,12 +269,12 @@ void model_lose_disks(int64_t archived_us)
             forget(item);
 }
 
-void model_roll_back(int64_t snapshot_us, int64_t archived_us)
+void model_roll_back(int64_t snapshot_us, int64_t archived_us, bool gets_late_writes)
 {
     note_loss(0);
     EACH_ITEM (item) {
-        /* The disks keep what they had, even if it was deleted after the snapshot. */
-        const bool was_on_disks = item->stored_us >= snapshot_us;
+        /* The heads keep all from the time of such a write on, even if it was deleted since. */
+        const bool was_on_disks = gets_late_writes && item->stored_us >= snapshot_us;
         const bool may_be_back = item->presence != ITEM_PRESENT && was_on_disks;
 
         if (item->changed_us >= snapshot_us && (!is_in_store(item) || may_be_back) &&

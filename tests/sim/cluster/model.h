@@ -115,8 +115,9 @@ void model_undelete_expired(struct client *client);
 /* Notes that only the object store is left, whose WAL archive has the writes before a time. */
 void model_lose_disks(int64_t archived_us);
 /* Notes that only the object store is left, and the disks as they were at this time.
- * The WAL archive has the writes before archived_us. */
-void model_roll_back(int64_t snapshot_us, int64_t archived_us);
+ * The WAL archive has the writes before archived_us. gets_late_writes: before their takeover, the
+ * disks may get items that are older than the snapshot. */
+void model_roll_back(int64_t snapshot_us, int64_t archived_us, bool gets_late_writes);
 /* The disks are copied for a clone, whose blocks the original will adopt. */
 void model_clone(void);
 

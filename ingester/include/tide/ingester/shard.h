@@ -17,7 +17,7 @@ void *tide_ingester_context(const struct tide_ingester *ingester, enum tide_sign
 /* Calls visit for each head of the signal on this node. It must not call the ingester. */
 void tide_ingester_each_head(struct tide_ingester *ingester, enum tide_signal_id signal,
                              void (*visit)(void *context, void *head), void *context);
-/* Does the same only in the shards that this node believes it leads. */
+/* Does the same only in the shards that this node believes it leads, and that are not fenced. */
 void tide_ingester_each_led_head(struct tide_ingester *ingester, enum tide_signal_id signal,
                                  void (*visit)(void *context, uint32_t shard, void *head),
                                  void *context);

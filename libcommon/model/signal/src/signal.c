@@ -37,6 +37,7 @@ const char *tide_signal_incomplete_table(const struct tide_signal *signal)
         {TABLE(owners), OPTIONAL},       {TABLE(admission), OPTIONAL},   {TABLE(expiry), OPTIONAL},
         {TABLE(comparisons), OPTIONAL},  {TABLE(backfills), OPTIONAL},   {TABLE(vacuums), OPTIONAL},
         {TABLE(split_copies), OPTIONAL}, {TABLE(repacking), OPTIONAL},   {TABLE(archive), OPTIONAL},
+        {TABLE(totals), OPTIONAL},
     };
 #undef TABLE
     const size_t count = sizeof(tables) / sizeof(tables[0]);

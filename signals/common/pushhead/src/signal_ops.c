@@ -123,7 +123,7 @@ enum tide_err tide_push_head_apply(void *context, void *to, struct tide_apply *a
     if (applier->format->signal == TIDE_SIGNAL_LOGS &&
         apply->newest_ms >= clock_ms - TIDE_ARRIVALS_DELAY_MS_MAX)
         apply->arrival = TIDE_ARRIVAL_LINES;
-    apply->oldest_ms = push->min_ns / TIDE_NS_PER_MS;
+    apply->earliest_ms = apply->oldest_ms = push->min_ns / TIDE_NS_PER_MS;
     apply->clock_ms = clock_ms;
     if (is_retry(applier, apply->push))
         apply->result.duplicate_count = (uint32_t)push->items;

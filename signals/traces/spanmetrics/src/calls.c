@@ -342,6 +342,16 @@ void tide__calls_forget(struct tide_span_metrics *state, struct fingerprints fin
     deferred_filter(&state->deferred, is_remembered, &fingerprints);
 }
 
+static bool ends_from(void *from_ms, const struct deferred_end *deferred)
+{
+    return deferred->end.end_ms >= *(const int64_t *)from_ms;
+}
+
+void tide__calls_drop_before(struct tide_span_metrics *state, int64_t before_ms)
+{
+    deferred_filter(&state->deferred, ends_from, &before_ms);
+}
+
 /* ---- New spans ---- */
 
 static bool is_client(const struct tide_span *span)

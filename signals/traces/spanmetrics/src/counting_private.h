@@ -60,10 +60,11 @@ TIDE_CHECK_RESULT enum tide_err tide__calls_add(const struct counting *c,
                                                 struct service service, struct call_end end);
 /* Pairs the deferred ends that are due, or as many as possible if memory is short. */
 TIDE_CHECK_RESULT enum tide_err tide__calls_resolve(const struct counting *c, bool is_short);
-/* These two drop deferred ends: those of the other half of a split, and those with certain names.
- */
+/* These drop deferred ends: those of the other half of a split, those with certain names, and those
+ * before a time. */
 void tide__calls_split(struct tide_span_metrics *state, uint64_t seed, uint32_t key, bool upper);
 void tide__calls_forget(struct tide_span_metrics *state, struct fingerprints fingerprints);
+void tide__calls_drop_before(struct tide_span_metrics *state, int64_t before_ms);
 bool tide__deferred_ends_are_valid(struct tide_slice bytes);
 
 #endif

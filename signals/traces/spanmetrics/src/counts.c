@@ -280,6 +280,22 @@ void tide__counts_compact(struct counts *counts, int64_t fold_ms, int64_t idle_m
     }
 }
 
+void tide__counts_drop_before(struct counts *counts, int64_t before_ms)
+{
+    TIDE_MAP_EACH (struct label_set, set, &counts->label_sets) {
+        size_t old = 0, high = set->count;
+
+        TIDE_SEARCH(old, high, mid, set->cells[mid].time_ms < before_ms);
+        if (old == set->count) {
+            tide__counts_remove(counts, set);
+            continue;
+        }
+        memmove(set->cells, &set->cells[old], (set->count - old) * sizeof(*set->cells));
+        set->count -= old;
+        counts->cell_count -= old;
+    }
+}
+
 void tide__counts_evict(struct counts *counts, size_t label_sets_max, int64_t idle_ms)
 {
     TIDE_MAP_EACH (struct label_set, set, &counts->label_sets)

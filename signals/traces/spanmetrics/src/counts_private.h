@@ -111,6 +111,8 @@ TIDE_CHECK_RESULT enum tide_err tide__counts_add(struct counts *counts, struct l
 /* Merges the cells up to fold_ms into those of the time 0, and removes the label sets that have
  * gained nothing since idle_ms. */
 void tide__counts_compact(struct counts *counts, int64_t fold_ms, int64_t idle_ms);
+/* Removes the cells before a time, and the label sets that have no others. */
+void tide__counts_drop_before(struct counts *counts, int64_t before_ms);
 
 /* Removes the label sets that have gained nothing since idle_ms, of the services that have more
  * than label_sets_max. */

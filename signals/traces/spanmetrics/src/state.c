@@ -79,6 +79,17 @@ void tide_span_metrics_expire(struct tide_span_metrics *state, int64_t now_ms)
     pthread_mutex_unlock(&state->lock);
 }
 
+void tide_span_metrics_restart(struct tide_span_metrics *state, int64_t counted_before_ms)
+{
+    pthread_mutex_lock(&state->lock);
+    tide__counts_clear(&state->totals);
+    tide__counts_drop_before(&state->pending, counted_before_ms);
+    tide__calls_drop_before(state, counted_before_ms);
+    if (state->sequence < counted_before_ms) /* That is when the batch was sealed. */
+        tide_buf_deinit(&state->batch);
+    pthread_mutex_unlock(&state->lock);
+}
+
 void tide_span_metrics_split(struct tide_span_metrics *state, uint64_t identity_seed, uint32_t key,
                              bool upper)
 {

@@ -310,6 +310,13 @@ static const struct tide_expiry_ops expiry_ops = {
     .expire = tide__trace_head_expire,
 };
 
+static void restart_totals(void *head, int64_t counted_before_ms)
+{
+    tide_span_metrics_restart(((struct trace_head *)head)->span_metrics, counted_before_ms);
+}
+
+static const struct tide_total_ops total_ops = {.restart = restart_totals};
+
 static const struct tide_archive_ops archive_ops = {
     .record = record,
     .export_record = tide_push_heads_export_record,
@@ -330,5 +337,6 @@ const struct tide_signal tide_traces_signal = {
     .blocks = &tide_traces_block_ops,
     .bulk = &bulk_ops,
     .expiry = &expiry_ops,
+    .totals = &total_ops,
     .archive = &archive_ops,
 };

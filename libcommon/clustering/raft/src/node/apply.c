@@ -125,6 +125,8 @@ bool tide__apply_entry(void *context, uint64_t index, const struct tide__entry *
                      (group->app.paused != NULL && group->app.paused(group->app.context));
     if (group->starved)
         return false;
+    if (group->app.note_term != NULL)
+        group->app.note_term(group->app.context, entry->term);
     if (entry->type == TIDE__ENTRY_COMMAND)
         err = apply_command(group, index, entry);
     else /* It may have replaced a proposal, and be the last entry that this replica gets. */

@@ -57,6 +57,8 @@ struct tide_raft_app {
      * program cannot apply the item: the replica stops before the entry until a newer version opens
      * it, and gives up leadership. `failed` is then called for the token. */
     enum tide_err (*apply)(void *context, uint64_t index, struct tide_slice item, void *token);
+    /* Called before each entry is applied, with its term. May be NULL. */
+    void (*note_term)(void *context, uint64_t term);
     /* Returns whether this program can apply an item. Called for all items of an entry before the
      * first of them is applied; false has the same effect as an error of apply. NULL if all items
      * can be applied. */

@@ -78,6 +78,8 @@ struct tide_apply {
     struct tide_key_range keys;
     /* Set by `apply`: no item that it has stored is later than both this time and the clock. */
     int64_t newest_ms;
+    /* Lowered by `apply` from INT64_MAX: no item that it has stored is earlier. */
+    int64_t earliest_ms;
     /* Set by `apply` if rules may read the items: their kind, the earliest timestamp that counts
      * (arrivals.h), and the time of the push by its sender's clock. */
     enum tide_arrival_kind arrival;
@@ -350,6 +352,13 @@ struct tide_expiry_ops {
     enum tide_err (*expire)(void *head, int64_t now_ms, bool *removed);
 };
 
+/* For a head that derives running totals from its items. On the applier. */
+struct tide_total_ops {
+    /* Makes the totals begin at 0, because another copy of the shard has stored higher ones. The
+     * items before counted_before_ms are in those, and are not counted again. */
+    void (*restart)(void *head, int64_t counted_before_ms);
+};
+
 /* Gives hints for cutting a head while a backfill still writes to it. Threads: any. */
 struct tide_backfill_ops {
     /* Returns the number of items before before_ms in full chunks, and sets *last_ms to the start
@@ -433,6 +442,7 @@ struct tide_signal {
     const struct tide_owner_ops *owners;
     const struct tide_admission_ops *admission; /* tide/signal/admission_ops.h */
     const struct tide_expiry_ops *expiry;
+    const struct tide_total_ops *totals;
     const struct tide_comparison_ops *comparisons; /* tide/signal/comparison_ops.h */
     const struct tide_backfill_ops *backfills;
     const struct tide_vacuum_ops *vacuums;

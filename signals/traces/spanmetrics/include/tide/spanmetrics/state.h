@@ -24,6 +24,8 @@ bool tide_span_metrics_is_empty(struct tide_span_metrics *state);
 uint64_t tide_span_metrics_bytes(struct tide_span_metrics *state);
 /* Drops what is too old at this time of the Raft log. */
 void tide_span_metrics_expire(struct tide_span_metrics *state, int64_t now_ms);
+/* Makes the totals begin at 0, and drops the counts before a time that they do not have yet. */
+void tide_span_metrics_restart(struct tide_span_metrics *state, int64_t counted_before_ms);
 
 /* Keeps the part for one half of a shard that is split at a key, as in tide_head_ops.split. The
  * lower half keeps the counts that are not in the totals yet, and the half with the tenant's
