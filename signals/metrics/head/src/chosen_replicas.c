@@ -1,4 +1,5 @@
-/* Says which HA replica is chosen when in one series: for its truncation, and for its exemplars. */
+/* Says which HA replica is chosen when in one series: for its truncation, its deletions and its
+ * exemplars. */
 #include "query/read_private.h"
 #include "query/replicas_private.h"
 
@@ -277,6 +278,32 @@ enum tide_err tide_head_prepare_truncation(struct tide_head *head,
     remains->count = s.replicas.count;
     series->remains = remains;
     err = prepare(&s, sink, scratch->arena, arena, remains);
+    tide__chooser_deinit(&s.chooser);
+    return err;
+}
+
+/* ---- Deletions ---- */
+
+enum tide_err tide__mark_chosen(struct tide_head *head, uint32_t ref, struct tide_batch *batch,
+                                struct tide__marked_samples *out)
+{
+    struct series s;
+    enum tide_err err;
+
+    series_init(&s, head, INT64_MIN);
+    err = series_read(&s, ref, batch);
+    if (err == TIDE_OK)
+        err = series_choose(&s);
+    out->count = s.replicas.count;
+    for (size_t i = 0; err == TIDE_OK && i < out->count; i++) {
+        out->refs[i] = s.refs[i];
+        out->samples[i] = s.samples[i];
+        out->is_chosen[i] = tide_arena_new_array(batch->arena, s.samples[i].count + 1, sizeof(bool));
+        if (out->is_chosen[i] == NULL)
+            err = TIDE_ERR_NO_MEMORY;
+    }
+    for (size_t i = 0; err == TIDE_OK && i < s.chooser.chosen_count; i++)
+        out->is_chosen[s.chooser.chosen[i].replica][s.chooser.chosen[i].index] = true;
     tide__chooser_deinit(&s.chooser);
     return err;
 }

@@ -110,19 +110,30 @@ static struct tide_series_samples part_of(struct tide_series_samples samples, si
     return samples;
 }
 
+static bool has_tail_in(const struct tide_head *head, const uint32_t *refs, size_t count,
+                        struct tide_head_time_range range)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct tide__tail *tail = tide__tail(head->replicas, refs[i]);
+
+        if (tail != NULL && tide_head_time_range_check(&range, tail->last_ms) == TIDE_OK)
+            return true;
+    }
+    return false;
+}
+
 /* Deletes a part of a record by writing the rest of it again. */
 static enum tide_err cut_record(struct tide_head *head, uint32_t ref,
                                 const struct tide_series_samples *all,
                                 struct tide_head_time_range range)
 {
-    const struct tide__tail *tail = tide__tail(head->replicas, ref);
     const size_t low = tide_search_times(all->times_ms, all->count, range.oldest_ms);
     struct tide__record *r = tide__record(&head->records, ref);
     struct tide_series_samples before, after;
     size_t high = low;
     enum tide_err err;
 
-    if (tail != NULL && tide_head_time_range_check(&range, tail->last_ms) == TIDE_OK) {
+    if (has_tail_in(head, &ref, 1, range)) {
         mark_all_changed_locked(head);
         tide__tail_remove(head->replicas, ref);
         head->epoch++; /* A copy of the head cannot follow this. */
@@ -140,8 +151,92 @@ static enum tide_err cut_record(struct tide_head *head, uint32_t ref,
     return err == TIDE_OK ? tide__append_again(head, ref, r, &after) : err;
 }
 
+/* Returns whether a sample was chosen. One that the record did not have was moved there. */
+static bool was_chosen(const struct tide__marked_samples *before, uint32_t record, int64_t ts_ms)
+{
+    for (size_t i = 0; i < before->count; i++) {
+        const struct tide_series_samples *all = &before->samples[i];
+        const size_t k = tide_search_times(all->times_ms, all->count, ts_ms);
+
+        if (before->refs[i] == record && k < all->count && all->times_ms[k] == ts_ms)
+            return before->is_chosen[i][k];
+    }
+    return true;
+}
+
+/* A series in which a deletion has cut the samples of several replicas. */
+struct rechoice {
+    struct tide_head *head;
+    uint32_t ref;
+    struct tide__marked_samples before, now;
+    /* Priority has not sufficed, as among the results of rules. So no sample stays with its
+     * replica, although only those keep their exemplars. */
+    bool moves_all;
+    bool has_changed;
+};
+
+/* Takes the samples out of record i whose choice has changed. Those that were chosen go into the
+ * record of the series, which has the highest priority. */
+static enum tide_err restore_choice(struct rechoice *c, size_t i, struct tide_arena *arena)
+{
+    const uint32_t record = c->now.refs[i];
+    const struct tide_series_samples *all = &c->now.samples[i];
+    struct tide__chosen *kept = tide_arena_new_array(arena, all->count + 1, sizeof(*kept));
+    struct tide__record *r = tide__record(&c->head->records, record);
+    struct tide_series_samples rest = {.count = 0};
+    size_t count = 0;
+    enum tide_err err = kept == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (size_t k = 0; err == TIDE_OK && k < all->count; k++) {
+        const struct tide_series_samples one = part_of(*all, k, k + 1);
+        const bool is_wanted = was_chosen(&c->before, record, all->times_ms[k]);
+
+        if (is_wanted && record == c->ref && !c->now.is_chosen[i][k] && !c->moves_all)
+            c->has_changed = c->moves_all = true;
+        if ((is_wanted && record == c->ref) || (is_wanted == c->now.is_chosen[i][k] && !c->moves_all))
+            kept[count++] = (struct tide__chosen){.ts_ms = all->times_ms[k], .index = (uint32_t)k};
+        else if (is_wanted)
+            err = tide__append_again(c->head, c->ref, tide__record(&c->head->records, c->ref), &one);
+    }
+    if (err != TIDE_OK || count == all->count)
+        return err;
+    TIDE_CODE_PROBE("head: a deletion changes the choice beside its range");
+    c->has_changed = true;
+    err = tide__gather(all, 1, kept, count, arena, &rest);
+    if (err == TIDE_OK)
+        err = clear_locked(c->head, record, r);
+    return err == TIDE_OK ? tide__append_again(c->head, record, r, &rest) : err;
+}
+
+/* The samples of other replicas beside a deleted range would seem to fill a gap, and one that has
+ * filled a gap there would seem to end the series. Each round puts that right for some samples, and
+ * none is moved twice. */
+static enum tide_err cut_replicas(struct tide_head *head, uint32_t ref,
+                                  struct tide_head_time_range range, struct tide_batch *scratch)
+{
+    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    struct rechoice c = {head, ref, .has_changed = true};
+    enum tide_err err;
+
+    tide__head_lock_write(head);
+    err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : tide__mark_chosen(head, ref, &batch, &c.before);
+    for (size_t i = 0; err == TIDE_OK && i < c.before.count; i++)
+        err = cut_record(head, c.before.refs[i], &c.before.samples[i], range);
+    while (err == TIDE_OK && c.has_changed) {
+        c.has_changed = false;
+        err = tide__mark_chosen(head, ref, scratch, &c.now);
+        for (size_t i = 0; err == TIDE_OK && i < c.now.count; i++)
+            err = restore_choice(&c, i, scratch->arena);
+    }
+    forget_times_locked(head);
+    tide__head_unlock(head);
+    tide_arena_free(batch.arena);
+    return err;
+}
+
 enum tide_err tide_head_delete(struct tide_head *head, uint32_t ref,
-                               struct tide_head_time_range range, struct tide_batch *scratch)
+                               struct tide_head_time_range range, bool keeps_choice,
+                               struct tide_batch *scratch)
 {
     uint32_t refs[TIDE__REPLICAS_MAX];
     const size_t count = tide__list_records(head, ref, refs);
@@ -156,6 +251,8 @@ enum tide_err tide_head_delete(struct tide_head *head, uint32_t ref,
     /* Without samples in the range, there is nothing to read. But a tail may be in it. */
     if (!is_touched && tide__replica_set(head->replicas, ref) == NULL)
         return TIDE_OK;
+    if (keeps_choice && count > 1 && (is_touched || has_tail_in(head, refs, count, range)))
+        return cut_replicas(head, ref, range, scratch);
     err = tide_head_read_range(head, refs, count, is_touched ? INT64_MIN : INT64_MAX, INT64_MAX,
                                scratch);
     if (err != TIDE_OK)

@@ -454,11 +454,54 @@ static void test_replicas__lose_deleted_samples_of_all(void **state)
         }
         w->count = kept;
         for (size_t s = 0; s < SERIES; s++)
-            assert_int_equal(tide_head_delete(w->head, w->refs[s], range, &scratch), TIDE_OK);
+            assert_int_equal(tide_head_delete(w->head, w->refs[s], range, false, &scratch), TIDE_OK);
         check_reads(w, w->begin_ms);
         assert_int_equal(tide_head_remove(w->head, w->refs, SERIES), TIDE_OK);
         assert_int_equal(tide_head_sample_count(w->head), 0);
         assert_int_equal(tide__replicas_total(w->head->replicas), 0);
+        tide_arena_free(scratch.arena);
+        tide_head_free(w->head);
+    }
+}
+
+/* Reads the values of a series outside a range. Stale markers take effect at other times than their
+ * own, so they are left out. */
+static void read_outside(const struct world *w, size_t series, struct tide_head_time_range range,
+                         struct replica_samples *out)
+{
+    size_t kept = 0;
+
+    out->count = 0;
+    replicas_read(w->head, w->refs[series], INT64_MIN, INT64_MAX, INT64_MIN, out);
+    for (size_t i = 0; i < out->count; i++)
+        if (tide_head_time_range_check(&range, out->items[i].ts_ms) != TIDE_OK &&
+            !tide_value_is_stale(tide_value(out->items[i].bits)))
+            out->items[kept++] = out->items[i];
+    out->count = kept;
+}
+
+static void test_replicas__keep_their_choice_beside_a_deletion(void **state)
+{
+    static struct replica_samples before, after;
+    const struct tide_head_time_range none = {INT64_MAX, INT64_MIN};
+
+    (void)state;
+    for (uint64_t seed = 0; seed < TEST_INPUT_ROUNDS(10000u); seed++) {
+        struct world *w = &world;
+        struct tide_batch scratch = {.arena = tide_arena_new(0)};
+        struct tide_head_time_range range;
+
+        world_init(w, seed, false);
+        range.oldest_ms = w->begin_ms + below(w, SCRAPES * w->interval_ms);
+        range.newest_ms = range.oldest_ms + below(w, 10 * w->interval_ms);
+        for (size_t i = 0; i < w->count; i++)
+            (void)deliver(w, &w->sent[i]);
+        for (size_t s = 0; s < SERIES; s++) {
+            read_outside(w, s, range, &before);
+            assert_int_equal(tide_head_delete(w->head, w->refs[s], range, true, &scratch), TIDE_OK);
+            read_outside(w, s, none, &after);
+            replicas_assert_equal(&before, &after);
+        }
         tide_arena_free(scratch.arena);
         tide_head_free(w->head);
     }
@@ -473,6 +516,7 @@ int main(void)
         cmocka_unit_test(test_replicas__report_each_time_whose_choice_has_changed),
         cmocka_unit_test(test_replicas__count_one_sample_for_each_scrape),
         cmocka_unit_test(test_replicas__lose_deleted_samples_of_all),
+        cmocka_unit_test(test_replicas__keep_their_choice_beside_a_deletion),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

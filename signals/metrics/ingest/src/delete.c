@@ -3,7 +3,6 @@
 
 #include "tide/base/code_probe.h"
 #include "tide/base/knobs.h"
-#include "tide/base/log.h"
 
 /* Removing a whole series costs about as much as writing this many samples again. */
 #define SERIES_SAMPLES 50u
@@ -77,22 +76,6 @@ static enum tide_err remove_series(struct deleting *d)
                              : tide__tenant_remove(d->tenant, d->removed, count);
 }
 
-/* Warns if a series that keeps some samples has several HA replicas. The deleted samples no longer
- * cover their neighbours in the other replica, so the choice at the ends of the range can change.
- */
-static void warn_of_replicas(const struct tenant *tenant, uint32_t ref)
-{
-    static struct tide_log_limits warnings;
-    uint32_t replicas[TIDE_HEAD_REPLICAS_MAX];
-
-    if (tide_head_replicas(tenant->head, ref, replicas) > 1 &&
-        tide_log_is_due_for(&warnings, tenant->name, TIDE__WARNING_INTERVAL_MS))
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "deleted a part of the samples of an HA pair; a sample of the other replica can "
-                 "appear just outside the time range",
-                 "tenant=%.*s", TIDE_SLICE_ARGS(tenant->name));
-}
-
 static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
 {
     const struct tide_tombstone *t = d->t;
@@ -108,14 +91,13 @@ static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
         d->removed[d->removed_count++] = ref;
         return d->removed_count == tide_knobs.deletion_slice_series ? remove_series(d) : TIDE_OK;
     }
-    if (d->tenant != NULL && is_touched(&extent, t))
-        warn_of_replicas(d->tenant, ref);
     if (d->tenant != NULL)
         err = tide__ha_series_delete(&d->tenant->tables[TABLE_HA], ref, t->min_ms, t->max_ms);
     if (err != TIDE_OK)
         return err;
+    /* Deletions have ids from format level 10 on. Earlier logs are applied as they were. */
     return tide_head_delete(d->head, ref, (struct tide_head_time_range){t->min_ms, t->max_ms},
-                            &d->batch);
+                            t->deletion != 0, &d->batch);
 }
 
 /* Returns whether a series of an HA pair has only older samples in the head. It may have flushed

@@ -80,6 +80,18 @@ TIDE_CHECK_RESULT enum tide_err tide__choose_samples(const struct tide_head *hea
                                                      const struct tide__replica_samples *series,
                                                      bool *is_certain);
 
+/* All samples of a series with replicas, and which of them are chosen. */
+struct tide__marked_samples {
+    size_t count; /* Its records, by falling priority. */
+    uint32_t refs[TIDE__REPLICAS_MAX];
+    struct tide_series_samples samples[TIDE__REPLICAS_MAX];
+    bool *is_chosen[TIDE__REPLICAS_MAX];
+};
+/* Gets them in the arena of the batch, which it resets first. It is in chosen_replicas.c. */
+TIDE_CHECK_RESULT enum tide_err tide__mark_chosen(struct tide_head *head, uint32_t ref,
+                                                  struct tide_batch *batch,
+                                                  struct tide__marked_samples *out);
+
 /* Return the times that a margin adds to a range, without overflow. */
 static inline int64_t tide__window_min(const struct tide__choice *choice)
 {

@@ -321,10 +321,11 @@ TIDE_CHECK_RESULT enum tide_err tide_head_newest(struct tide_head *head, uint32_
 TIDE_CHECK_RESULT enum tide_err tide_head_remove(struct tide_head *head, const uint32_t *refs,
                                                  size_t count);
 /* Deletes the samples of an existing series in a time range, of all replicas, by writing the others
- * again. Readers see all or none of that. scratch is for reading. Errors: TIDE_ERR_NO_MEMORY, after
- * which the head is unusable. */
+ * again. With keeps_choice, it also deletes the samples of replicas that only the deleted ones have
+ * kept from being chosen. Readers see all or none of that. scratch is for reading. Errors:
+ * TIDE_ERR_NO_MEMORY, after which the head is unusable. */
 TIDE_CHECK_RESULT enum tide_err tide_head_delete(struct tide_head *head, uint32_t ref,
-                                                 struct tide_head_time_range range,
+                                                 struct tide_head_time_range range, bool keeps_choice,
                                                  struct tide_batch *scratch);
 /* Replaces the samples that tide_head_read() gets of an existing series. Readers see either the old
  * ones or the new ones. min_ms and max_ms are the time range in which they differ. Errors:
