@@ -179,7 +179,7 @@ class Docs(unittest.TestCase):
         self.assertGreater(len(written), 30)
         self.assertEqual(written - names, set())
 
-    def test_the_configuration_reference_the_limits_and_the_chart_schema_are_current(self):
+    def test_the_configuration_reference_and_the_chart_schema_are_current(self):
         for path, text in runpy.run_path(str(ROOT / "scripts/config_reference.py"))["generate"](PROGRAM).items():
             self.assertEqual(path.read_text(encoding="utf-8"), text, "run scripts/config_reference.py")
 

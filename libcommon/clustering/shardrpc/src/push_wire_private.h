@@ -54,8 +54,7 @@ TIDE_CHECK_RESULT enum tide_err tide__push_responses_next(struct tide__push_resp
 
 /* ---- What a response means for its push ---- */
 
-/* How long a push waits for another leader while its leader's disk or memory is full. Such a leader
- * does not resign. */
+/* How long a push waits for another leader while its leader's disk or memory is full. */
 #define TIDE__PUSH_DISK_FULL_MS 2000
 
 static inline bool tide__push_is_full(enum tide_err err)
