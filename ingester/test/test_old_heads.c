@@ -151,10 +151,32 @@ static void a_shorter_retention_of_the_store_takes_nothing(void **)
                                                          .foreign_tenures = &own.tenures,
                                                          .foreign_coverage = &flushed,
                                                          .is_store_ahead = true,
-                                                         .keeps_more = true});
+                                                         .may_lack_flushed = true});
 
     assert_true(decision.is_contained);
     assert_int_equal(decision.flushed_before_ms[TIDE_SIGNAL_LOGS], INT64_MIN);
+}
+
+static void a_new_shard_knows_the_manifests_of_its_parent_but_vouches_for_nothing(void **)
+{
+    struct copy parent = copy_new(), clone, child;
+
+    take(&parent, MANIFEST, 0);
+    take(&parent, PUSH, 1);
+    clone = copy_of(&parent);
+    take(&clone, MANIFEST, 0);
+    take(&parent, MANIFEST, 0);
+    child = copy_of(&parent);
+    child.manifests = 0;
+    tide__lineage_inherit(child.state);
+    take(&child, RESTART, 0);
+    assert_false(tide__tenures_are_foreign(&parent.stored, &child.state->lineage.tenures));
+    assert_true(tide__tenures_are_foreign(&clone.stored, &child.state->lineage.tenures));
+    assert_false(check(&child, &parent));
+    assert_false(check(&child, &clone));
+    test_free(parent.state);
+    test_free(clone.state);
+    test_free(child.state);
 }
 
 int main(void)
@@ -162,6 +184,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(nothing_is_given_up_that_the_other_copy_has_not_had),
         cmocka_unit_test(a_snapshot_is_recognized_until_its_tenure_is_forgotten),
+        cmocka_unit_test(a_new_shard_knows_the_manifests_of_its_parent_but_vouches_for_nothing),
         cmocka_unit_test(a_shorter_retention_of_the_store_takes_nothing)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

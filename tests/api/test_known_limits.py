@@ -33,18 +33,17 @@ class Warnings(unittest.TestCase):
         self.tide.stop()  # It writes the rest of its log.
         return re.findall(r"level=warn .*%s.* tenant=(\w+)" % text, self.tide.whole_log())
 
-    def test_a_deletion_within_the_samples_of_a_pair(self):
+    def test_a_deletion_within_the_samples_of_a_pair_changes_none_outside_it(self):
+        def times(tenant):
+            return {float(time) for time, _ in self.tide.query("up[2h]", NOW_MS / 1000, tenant)[0]["values"]}
+
         self.start()
-        for tenant, replicas, first, last in (
-            ("all", "ab", -1, 20),
-            ("none", "ab", 30, 40),
-            ("alone", "a", 3, 6),
-            ("part", "ab", 3, 6),
-        ):
-            self.scrape(tenant, range(10), replicas)
-            start, end = (NOW_MS // 1000 + (minute - 60) * 60 for minute in (first, last))
+        for tenant, shift in ("early", -10), ("late", 10), ("later", 30):
+            self.scrape(tenant, range(10))
+            start, end = (NOW_MS // 1000 + (minute - 60) * 60 + shift for minute in (3, 6))
+            outside = {time for time in times(tenant) if not start <= time <= end}
             self.post("/api/v1/admin/tsdb/delete_series?match[]=up&start=%d&end=%d" % (start, end), tenant)
-        self.assertEqual(set(self.warned_tenants("samples of an HA pair")), {"part"})
+            self.assertEqual(times(tenant), outside)
 
     def test_exemplars_without_samples(self):
         self.start()

@@ -145,6 +145,31 @@ class Deletions(Snapshots):
         self.take_over(restored)
         self.assertEqual([counts(restored, ms) for ms in (COPIED_MS, COPIED_MS - HOUR_MS)], [ALL, ALL])
 
+    def test_a_lost_block_comes_back_from_the_heads(self):
+        original = self.writer()
+        write(original, COPIED_MS)
+        copy = self.snapshot(original)
+        flush(original)
+        original.kill()
+        lost = tiers.names(self.folder + "/store")
+        for name in lost:
+            os.remove(f"{self.folder}/store/{name}")
+        restored = self.take_over(self.fenced(copy))
+        self.assertEqual(command(restored, "lost-blocks", "--forget", *lost)[0], 0)
+        self.assertEqual(counts(restored, COPIED_MS), ALL)
+
+    def test_an_old_exemplar_keeps_nothing(self):
+        original = self.writer()
+        write(original, COPIED_MS)
+        copy = self.snapshot(original)
+        self.delete(original)
+        original.kill()
+        restored = self.fenced(copy)
+        exemplars = [({"id": "1"}, 1.0, COPIED_MS - HOUR_MS)]
+        body = b"".join(v1_series({"__name__": "x", "n": n}, [(tiers.NOW_MS, 1.0)], exemplars) for n in "abcdefgh")
+        self.assertEqual(restored.write(body, tenant="a").status, 204)
+        self.assertEqual(counts(self.take_over(restored), COPIED_MS), NONE)
+
     def test_an_original_keeps_the_writes_that_its_clone_has_not_had(self):
         options = {"blocks": "archive_interval: 0s"}
         original = self.writer(**options)

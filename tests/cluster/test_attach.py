@@ -5,6 +5,7 @@ import pathlib
 import re
 import shlex
 import shutil
+import signal
 import tempfile
 import time
 import unittest
@@ -391,6 +392,37 @@ class Attach(unittest.TestCase):
             wait_until(lambda: cluster.cli("split", "1", check=False)[0] == 0)
             wait_until(lambda: any("has used the object store" in node.whole_log() for node in everyone))
             self.assertEqual(len(cluster.status()["shards"]), 2)
+
+    def test_a_shard_that_no_manifest_has_gets_its_half_of_what_a_copy_has_flushed(self):
+        store = pathlib.Path(self.folder(), "store")
+        more = ONLY_LOAD_OF_TEST + tiers.SETTINGS + "blocks: {store: '%s'}\n" % store
+        with cluster_of(1, more, shards=2, replication=1) as cluster:
+            (node,) = nodes(cluster)
+            write(node, tiers.NOW_MS)
+            flush(node)
+            node.await_idle()  # A split cuts where the leader's last report says.
+            away = store.rename(store.with_name("away"))
+            store.touch()
+            node.process.send_signal(signal.SIGSTOP)
+            copy = shutil.copytree(node.data_dir, self.folder() + "/copy")
+            node.process.send_signal(signal.SIGCONT)
+            wait_until(lambda: cluster.cli("split", "0", check=False)[0] == 0)
+            cluster.wait_status(lambda status: len(status["shards"]) == 3)
+            node.kill()
+            store.unlink()
+            away.rename(store)
+            original = shutil.move(node.data_dir, self.folder() + "/original")
+            shutil.move(copy, node.data_dir)
+            node.start().wait_for("/-/ready")
+            write(node, OLD_MS)
+            flush(node)
+            node.kill()
+            shutil.rmtree(node.data_dir)
+            shutil.move(original, node.data_dir)
+            cluster.start_fenced().cli("set", "blocks.take_over=1")
+            eventually(lambda: flush(node))
+            node.await_idle()
+            self.assertEqual((counts(node, OLD_MS), counts(node, tiers.NOW_MS)), (ALL, ALL))
 
     def test_a_shard_that_no_manifest_has_gets_its_half_of_what_a_later_writer_has_flushed(self):
         store = pathlib.Path(self.folder(), "store")

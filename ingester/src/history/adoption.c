@@ -56,11 +56,9 @@ static enum tide_err restrict_chain(const struct adoption *adoption, struct chai
         return tide_diag_err(diag, TIDE_ERR_EXISTS,
                              "the manifests of shard %u belong to another installation",
                              chain->last.shard);
-    /* An ancestor's manifests may outlive those of the shard. Only a new installation on a common
-     * store has nothing else to go on from. */
+    /* On the ingesters' disks, an ancestor's manifests may outlive those of the shard. */
     if ((written->first > own->first || written->last < own->last) &&
-        chain->last.shard != adoption->shard &&
-        (tide__store_is_replicated(adoption->ingester) || has_heads(adoption)))
+        chain->last.shard != adoption->shard && tide__store_is_replicated(adoption->ingester))
         return TIDE_END;
     if (written->first == own->first && written->last < own->last && is_reader(adoption))
         return tide_diag_err(diag, TIDE_ERR_CONFLICT,
@@ -315,38 +313,39 @@ static enum tide_err copy_without_flush(const struct adoption *adoption, struct 
     return err;
 }
 
-/* Returns whether clients have written to the heads of the shard. */
-static bool has_client_writes(const struct adoption *adoption)
+/* Sets *out if a block is missing that may have been made since an index of the catalog. */
+static enum tide_err find_lost_since(struct lookup *lookup, uint64_t index, bool *out)
 {
-    struct backlog backlog = {.has_client_writes = false};
+    enum tide_err err = TIDE_OK;
 
-    for (enum tide_signal_id id = 0; id < TIDE_SIGNALS && !backlog.has_client_writes; id++)
-        tide__backlog_copy(adoption->state, id, false, &backlog);
-    return backlog.has_client_writes;
+    for (size_t i = 0; err == TIDE_OK && !*out && i < lookup->listed->count; i++) {
+        const struct tide_block_entry *entry = tide__catalog_at(lookup->listed, i);
+        bool exists = true;
+
+        if (entry->index > index)
+            err = exists_in_store(lookup, entry->name, &exists);
+        *out = !exists;
+    }
+    return err;
 }
 
 /* Makes the heads give up what the other copy has flushed or deleted of them. */
 static enum tide_err drop_old_heads(const struct adoption *adoption, const struct chain *chain,
-                                    struct old_heads *out)
+                                    struct lookup *lookup, struct old_heads *out)
 {
     const struct lineage lineage = tide__state_lineage(adoption->state);
     struct old_heads_facts facts = {.own = &lineage,
                                     .foreign_tenures = &chain->tenures,
                                     .foreign_coverage = &chain->history.coverage,
+                                    .written_ms = chain->last.modified_ms,
                                     .is_store_ahead =
                                         chain->last.id.number > known_manifest(adoption).id.number};
-    const enum tide_err err = keeps_more(adoption->state, chain, &facts.keeps_more);
+    enum tide_err err = keeps_more(adoption->state, chain, &facts.may_lack_flushed);
 
+    if (err == TIDE_OK && tide__old_heads_decide(&facts).is_contained)
+        err = find_lost_since(lookup, lineage.catalog_index, &facts.may_lack_flushed);
     *out = tide__old_heads_decide(&facts);
-    if (err != TIDE_OK || out->is_contained)
-        return err == TIDE_OK ? tide__old_heads_drop(adoption, out, &chain->history) : err;
-    TIDE_CODE_PROBE("manifest: heads have pushes that the store's writer has not had");
-    if (has_client_writes(adoption))
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "a shard keeps its heads, which may have writes that the store lacks; repeat the "
-                 "deletions that they have missed",
-                 "shard=%u", adoption->shard);
-    return TIDE_OK;
+    return err == TIDE_OK ? tide__old_heads_drop(adoption, out, &chain->history) : err;
 }
 
 static enum tide_err merge_to_follow(const struct adoption *adoption, const struct chain *chain,
@@ -390,15 +389,15 @@ static enum tide_err adopt_chain(const struct adoption *adoption, const struct c
         .own = &own, .foreign = &chain->history, .exists = exists_in_store, .context = &lookup};
     const bool had_heads = has_heads(adoption);
     struct old_heads old_heads;
-    enum tide_err err = had_heads ? drop_old_heads(adoption, chain, &old_heads) : TIDE_OK;
+    enum tide_err err = copy_without_flush(adoption, &own);
 
-    if (err == TIDE_OK)
-        err = copy_without_flush(adoption, &own);
     if (err == TIDE_OK)
         err = is_reader(adoption) ? merge_to_follow(adoption, chain, &merge, diag)
                                   : merge_to_write(adoption, chain, &merge);
     if (err == TIDE_OK)
         err = adopt_kv(adoption, &own.kv, &chain->history.kv, is_reader(adoption));
+    if (err == TIDE_OK && had_heads)
+        err = drop_old_heads(adoption, chain, &lookup, &old_heads);
     if (err == TIDE_OK)
         err = propose(adoption, chain, &own, &merge, had_heads ? &old_heads : NULL);
     if (err == TIDE_OK)
@@ -495,6 +494,18 @@ static enum tide_err check_declared(const struct adoption *adoption, const struc
                          "show` prints (docs/how-to/disaster-recovery.md)");
 }
 
+/* Returns whether the shard was split from the very copy that has written the chain. Its own blocks
+ * are newer then. */
+static bool is_of_own_ancestor(const struct adoption *adoption, const struct chain *chain)
+{
+    const struct lineage lineage = tide__state_lineage(adoption->state);
+
+    return chain->last.shard != adoption->shard && has_heads(adoption) &&
+           tide_manifest_epoch(chain->last.id) <= known_manifest(adoption).epoch &&
+           chain->description->repaired == NULL &&
+           !tide__tenures_are_foreign(&chain->tenures, &lineage.tenures);
+}
+
 static bool is_known(const struct adoption *adoption, const struct tide_manifest_object *object)
 {
     return object->shard == adoption->shard &&
@@ -528,7 +539,8 @@ enum tide_err tide__adopt(const struct adoption *adoption,
     if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT)
         tide__advise_repair(diag);
     if (err == TIDE_OK)
-        err = restrict_chain(adoption, &chain, diag);
+        err = is_of_own_ancestor(adoption, &chain) ? TIDE_END
+                                                   : restrict_chain(adoption, &chain, diag);
     if (err == TIDE_OK)
         err = check_declared(adoption, &chain, diag);
     if (err == TIDE_OK && is_takeover(adoption, &chain))

@@ -387,7 +387,8 @@ struct adoption {
     struct existence_cache *cache; /* Lasts from one try to the next. NULL: there is none. */
 };
 /* Makes the shard adopt the newest of its listed manifests, of which there is at least one. Returns
- * TIDE_END if that is of an ancestor, lacks the shard's keys, and is not needed. Errors
+ * TIDE_END if that is of an ancestor, and either from the shard's own past, or in the peer store
+ * and without its keys. Errors
  * with diag: TIDE_ERR_EXISTS, it is of another installation, or from after an unknown split;
  * TIDE_ERR_CONFLICT, a reader has to repeat that split first; those of tide__takeover_check(),
  * tide__chain_read(), tide__merge() and tide__history_edit(). */
@@ -411,18 +412,23 @@ struct old_heads_facts {
     const struct lineage *own;
     const struct tenures *foreign_tenures;
     const struct coverage *foreign_coverage;
-    bool is_store_ahead; /* The foreign manifest is later than the last one of the shard. */
-    bool keeps_more;     /* The retention of the shard keeps something that the other does not. */
+    int64_t written_ms;  /* When the foreign manifest was stored. */
+    bool is_store_ahead; /* It is later than the last one of the shard. */
+    /* A block is missing, or the store's retention is shorter than that of the shard. */
+    bool may_lack_flushed;
 };
 
 /* What the heads of a shard give up before it adopts a manifest. */
 struct old_heads {
-    bool is_contained;      /* The other copy has had the pushes of the shard's last tenure. */
+    bool is_contained; /* The other copy has had the pushes of the shard's last tenure. */
+    uint64_t tenure;
     uint64_t catalog_index; /* The heads have missed the tombstones with a higher index. */
+    int64_t newest_ms;      /* Later items stay in any case. */
     int64_t flushed_before_ms[TIDE_SIGNALS]; /* The store has what is left of earlier items. */
 };
 struct old_heads tide__old_heads_decide(const struct old_heads_facts *facts);
-/* Errors: TIDE_ERR_NOT_LEADER; those of tide__delete_old_items(). */
+/* Logs a warning if the heads have to stay as they are. Errors: TIDE_ERR_NOT_LEADER; those of
+ * tide__delete_old_items() but TIDE_ERR_LIMIT. */
 TIDE_CHECK_RESULT enum tide_err tide__old_heads_drop(const struct adoption *adoption,
                                                      const struct old_heads *decision,
                                                      const struct history *foreign);

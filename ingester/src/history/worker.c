@@ -284,6 +284,17 @@ static void change_side(struct shard_visits *shard, bool is_following)
     atomic_store(&shard->failures, 0);
 }
 
+/* Tells the folders below whether a shard is fenced, unless that is not known. */
+static void share_role(struct tide_ingester *ingester, uint32_t id)
+{
+    const enum writer_role role = tide__history_role(ingester, id);
+
+    if (role == WRITER_UNKNOWN)
+        return;
+    atomic_store(&ingester->is_fenced[id], role == WRITER_READ_ONLY || tide__role_is_fenced(role));
+    atomic_store(&ingester->role_open_until_ms[id], INT64_MIN);
+}
+
 /* Returns the result of the writer's step. A failure to delete is only logged. */
 static enum tide_err visit(struct history_worker *worker, uint32_t id,
                            const struct store_listing *listing, struct tide_diag *diag)
@@ -303,9 +314,7 @@ static enum tide_err visit(struct history_worker *worker, uint32_t id,
     atomic_store(&shard->seen_version, version);
     atomic_store(&shard->seen_verdict, atomic_load(&worker->replicas.version));
     err = step_locked(worker, &shard->writer, &cause);
-    const enum writer_role role = (enum writer_role)atomic_load(&shard->writer.role);
-
-    atomic_store(&ingester->is_fenced[id], role == WRITER_READ_ONLY || tide__role_is_fenced(role));
+    share_role(ingester, id);
     if (err != TIDE_ERR_CONFLICT && err != TIDE_ERR_NOT_LEADER &&
         !atomic_exchange(&ingester->is_compared[id], true) && err == TIDE_OK)
         atomic_store(&ingester->comparison_progress_ms, tide_clock_mono_ms());

@@ -257,6 +257,11 @@ static uint64_t hash_of(struct tide_slice description)
     return tide_hash64(description, tide_format());
 }
 
+static bool is_in_tenure(const struct manifest_writer *writer, const struct lineage *lineage)
+{
+    return lineage->tenures.count > 0 && lineage->tenures.ids[0] == writer->tenure;
+}
+
 /* Returns the tenures of a manifest. That of this process goes on unless the log has another. */
 static struct tenures next_tenures(const struct comparison *comparison, struct tide_manifest_id id)
 {
@@ -265,7 +270,7 @@ static struct tenures next_tenures(const struct comparison *comparison, struct t
 
     if (comparison->is_replicated || tide_format() < TIDE_FORMAT_0_5)
         return (struct tenures){.count = 0};
-    if (lineage.tenures.count == 0 || lineage.tenures.ids[0] != writer->tenure)
+    if (!is_in_tenure(writer, &lineage))
         writer->tenure = tide_hash64(TIDE_MAP_KEY(id), 0);
     return tide__tenures_next(&lineage.tenures, writer->tenure);
 }
@@ -492,6 +497,22 @@ static void fence(const struct comparison *comparison)
     tide_log(has_handed_over ? TIDE_LOG_INFO : TIDE_LOG_ERROR, "ingester",
              "this installation is not the writer of the object store; samples stay in memory",
              "error=%s", advice.text);
+}
+
+/* A virtual machine that goes back to a snapshot with its memory continues the tenure, but with
+ * other pushes than the first time. So a tenure in which the shard is fenced vouches for nothing.
+ */
+static enum tide_err end_lineage(const struct comparison *comparison)
+{
+    const struct manifest_writer *writer = comparison->writer;
+    const struct lineage lineage = tide__state_lineage(comparison->state);
+    History__Edit edit = HISTORY__EDIT__INIT;
+
+    if (!is_in_tenure(writer, &lineage))
+        return TIDE_OK;
+    edit.seen = tide__state_summary(comparison->state).catalog_index;
+    edit.ends_lineage = true;
+    return tide__history_propose(writer->ingester, writer->shard, TIDE__ITEM_EDIT, &edit);
 }
 
 static enum tide_err adopt(struct comparison *comparison)
@@ -777,7 +798,7 @@ static enum tide_err step_as_writer(struct comparison *comparison, const struct 
 
         if (decision.action == WRITER_STOP) {
             fence(comparison);
-            return TIDE_OK;
+            return end_lineage(comparison);
         }
         err = act(comparison, step, &has_written);
         if (err == TIDE_END)

@@ -129,6 +129,18 @@ static enum tide_err check_writable(struct tide_shard *shard)
     return refuses && tide__shard_proposes(shard) ? TIDE_ERR_FENCED : TIDE_OK;
 }
 
+/* Counts that are added to totals before these begin at 0 would be lost. Their sender repeats them.
+ */
+static enum tide_err check_totals(const struct tide_shard *shard, const struct write *write)
+{
+    const struct tide_total_ops *totals = write->signal->totals;
+
+    return totals != NULL && totals->is_command(tide_buf_view(&write->bytes)) &&
+                   tide__shard_proposes(shard) && !tide__shard_may_total(shard)
+               ? TIDE_ERR_UNAVAILABLE
+               : TIDE_OK;
+}
+
 /* Returns TIDE_ERR_OVERLOADED for a push that the state machine would reject until a flush has
  * ended, so that its retries do not fill the Raft log. */
 static enum tide_err check_deferred(struct tide_shard *shard, struct write *write)
@@ -236,6 +248,8 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
         err = check_initialized(shard);
     if (err == TIDE_OK)
         err = check_writable(shard);
+    if (err == TIDE_OK)
+        err = check_totals(shard, write);
     if (err == TIDE_OK)
         err = check_deferred(shard, write);
     if (err == TIDE_OK)

@@ -136,6 +136,8 @@ static void apply_forget(struct tide_shard *shard, const Store__Forget *forget,
         *outcome = TIDE_ERR_NOT_FOUND;
     else if (forget->begins_incarnation)
         state->incarnation += state->next_index * TIDE_SHARDS_MAX + shard->id;
+    if (*outcome == TIDE_OK) /* The heads of a snapshot may have the last copy of its data. */
+        tide__lineage_set(state, NULL, 0);
     tide__tombstones_expire(&state->blocks);
     pthread_rwlock_unlock(&state->lock);
     tide__catalog_note_change(shard);

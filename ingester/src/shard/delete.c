@@ -113,6 +113,23 @@ static enum tide_err delete_in_blocks(struct tide_shard *shard, const Store__Del
     return TIDE_OK;
 }
 
+/* Ends a deletion in old heads before the items that were written since their tenure. Returns
+ * whether anything is left of it. Its proposer may have missed an adoption by another leader. */
+static bool spare_new_items(const struct shard_state *state, uint64_t tenure,
+                            struct tide_tombstone *t, enum tide_err *outcome)
+{
+    const struct lineage *lineage = &state->lineage;
+
+    if (!tide__tenures_have_ended(&lineage->tenures) || lineage->tenures.ids[0] != tenure) {
+        *outcome = TIDE_ERR_CONFLICT;
+        return false;
+    }
+    if (t->min_ms >= lineage->written_from_ms[t->signal])
+        return false;
+    t->max_ms = tide_min_i64(t->max_ms, lineage->written_from_ms[t->signal] - 1);
+    return true;
+}
+
 enum tide_err tide__apply_deletion(struct tide_shard *shard, uint8_t kind,
                                    const Store__Deletion *message, enum tide_err *outcome)
 {
@@ -132,16 +149,14 @@ enum tide_err tide__apply_deletion(struct tide_shard *shard, uint8_t kind,
     if (message->tombstone != NULL)
         err = tide_tombstone_from_message(message->tombstone, arena, &t);
     if (err == TIDE_OK) {
-        const int64_t written_from_ms = shard->state->lineage.written_from_ms[t.signal];
+        const bool has_items =
+            message->tenure == 0 || spare_new_items(shard->state, message->tenure, &t, outcome);
 
-        if (message->is_of_old_items && t.max_ms >= written_from_ms)
-            t.max_ms = tide_saturating_add(written_from_ms, -1);
         tide__head_note_deletion(tide__state_head_find(shard->state, t.signal, t.tenant));
         /* The tombstone comes first, so that no reader finds deleted items in a block. */
         if (all || kind == TIDE__ITEM_DELETE_BLOCKS)
             err = delete_in_blocks(shard, message, &t, outcome);
-        if (err == TIDE_OK && *outcome == TIDE_OK && kind != TIDE__ITEM_DELETE_BLOCKS &&
-            (!message->is_of_old_items || t.min_ms <= t.max_ms))
+        if (err == TIDE_OK && *outcome == TIDE_OK && kind != TIDE__ITEM_DELETE_BLOCKS && has_items)
             err = delete_in_head(shard->state, &deletion);
         tide_tombstone_release(&t);
     }
@@ -171,7 +186,7 @@ void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, struct t
 /* The steps of one deletion in the heads. */
 struct steps {
     struct tide_shard *shard;
-    bool is_of_old_items;
+    uint64_t tenure; /* See store.Deletion. */
 };
 
 /* Implements tide_deletion_sink.step. */
@@ -184,7 +199,7 @@ static enum tide_err propose_step(void *context, const struct tide_deletion *ste
     TIDE_ASSERT(step->items != step->attachments);
     deletion.first_key = step->keys.first;
     deletion.last_key = step->keys.last;
-    deletion.is_of_old_items = steps->is_of_old_items;
+    deletion.tenure = steps->tenure;
     write_item(step->items ? TIDE__ITEM_DELETE_PART : TIDE__ITEM_DELETE_ATTACHMENTS,
                step->tombstone, deletion, &item);
     return tide__shard_propose_wait(steps->shard, &item, NULL);
@@ -259,9 +274,10 @@ enum tide_err tide__delete_in_heads(struct tide_shard *shard, const struct tide_
     return delete_in_heads((struct steps){.shard = shard}, t);
 }
 
-enum tide_err tide__delete_old_items(struct tide_shard *shard, const struct tide_tombstone *t)
+enum tide_err tide__delete_old_items(struct tide_shard *shard, uint64_t tenure,
+                                     const struct tide_tombstone *t)
 {
-    return delete_in_heads((struct steps){.shard = shard, .is_of_old_items = true}, t);
+    return delete_in_heads((struct steps){.shard = shard, .tenure = tenure}, t);
 }
 
 static enum tide_err delete_from(struct tide_shard *shard, const struct tide_tombstone *t)

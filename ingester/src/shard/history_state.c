@@ -152,6 +152,8 @@ static enum tide_err edit_locked(struct shard_state *state, uint32_t shard,
         if (blocks->last < edit->adopted->catalog_index)
             blocks->last = edit->adopted->catalog_index + edit->adopted->catalog_index % 2;
     }
+    if (edit->ends_lineage)
+        tide__lineage_set(state, NULL, 0);
     if (edit->begins_incarnation)
         state->incarnation += state->next_index * TIDE_SHARDS_MAX + shard;
     if (edit->purges_archive)

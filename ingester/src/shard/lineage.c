@@ -5,7 +5,7 @@
 
 /* ---- Tenures ---- */
 
-static bool has_ended(const struct tenures *tenures)
+bool tide__tenures_have_ended(const struct tenures *tenures)
 {
     return tenures->count > 0 && tenures->last_pushes[0] != TIDE__TENURE_OPEN;
 }
@@ -26,10 +26,18 @@ struct tenures tide__tenures_next(const struct tenures *logged, uint64_t id)
 
 bool tide__tenures_contain(const struct tenures *other, const struct tenures *own)
 {
-    for (uint32_t i = 0; has_ended(own) && i < other->count; i++)
+    for (uint32_t i = 0; tide__tenures_have_ended(own) && i < other->count; i++)
         if (other->ids[i] == own->ids[0])
             return other->last_pushes[i] >= own->last_pushes[0];
     return false;
+}
+
+bool tide__tenures_are_foreign(const struct tenures *of_manifest, const struct tenures *own)
+{
+    for (uint32_t i = 0; of_manifest->count > 0 && i < own->count; i++)
+        if (own->ids[i] == of_manifest->ids[0])
+            return false;
+    return of_manifest->count > 0 && own->count > 0;
 }
 
 void tide__tenures_to_message(const struct tenures *tenures, History__Tenures *out)
@@ -60,14 +68,14 @@ void tide__lineage_note_term(struct tide_shard *shard)
     struct shard_state *state = shard->state;
     struct lineage *lineage = &state->lineage;
 
-    if (lineage->tenures.count == 0 || has_ended(&lineage->tenures) ||
-        shard->applied_term == lineage->term)
+    if (lineage->tenures.count == 0 || lineage->term == 0 ||
+        tide__tenures_have_ended(&lineage->tenures) || shard->applied_term == lineage->term)
         return;
     pthread_rwlock_wrlock(&state->lock);
     lineage->tenures.last_pushes[0] = state->last_push.log_index;
     lineage->catalog_index = state->last_push.catalog_index;
     pthread_rwlock_unlock(&state->lock);
-    TIDE_ASSERT(has_ended(&lineage->tenures));
+    TIDE_ASSERT(tide__tenures_have_ended(&lineage->tenures));
 }
 
 void tide__lineage_note_push(struct shard_state *state, enum tide_signal_id signal,
@@ -77,7 +85,7 @@ void tide__lineage_note_push(struct shard_state *state, enum tide_signal_id sign
 
     state->last_push.log_index = state->next_index;
     state->last_push.catalog_index = state->blocks.last;
-    if (!has_ended(&lineage->tenures) || apply->is_replayed || apply->is_derived ||
+    if (!tide__tenures_have_ended(&lineage->tenures) || apply->is_replayed || apply->is_derived ||
         apply->earliest_ms >= lineage->written_from_ms[signal])
         return;
     pthread_rwlock_wrlock(&state->lock);
@@ -89,15 +97,25 @@ void tide__lineage_set(struct shard_state *state, const History__Tenures *messag
 {
     struct lineage *lineage = &state->lineage;
 
-    /* Older checkpoints lack the last push, so replicas may differ in it until the first tenure.
-     * The first manifest takes its place, which only makes the heads seem newer. */
-    if (lineage->tenures.count == 0) {
+    /* Until the first tenure, the last push may be of an ancestor's log, or missing in the
+     * checkpoint of one replica. The manifest takes its place, which only makes heads seem newer.
+     */
+    if (lineage->tenures.count == 0 || lineage->term == 0) {
         state->last_push.log_index = state->next_index;
         state->last_push.catalog_index = state->blocks.last;
     }
     *lineage = (struct lineage){tide__tenures_from_message(message), .term = term};
     for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
         lineage->written_from_ms[signal] = INT64_MAX;
+}
+
+void tide__lineage_inherit(struct shard_state *state)
+{
+    struct lineage *lineage = &state->lineage;
+
+    lineage->term = 0;
+    for (uint32_t i = 0; i < lineage->tenures.count; i++)
+        lineage->tenures.last_pushes[i] = TIDE__TENURE_OPEN;
 }
 
 /* ---- Checkpoints ---- */

@@ -29,7 +29,8 @@ struct tenures {
 
 struct lineage {
     struct tenures tenures;
-    uint64_t term; /* The newest tenure ends with this term. */
+    uint64_t
+        term; /* The newest tenure ends with this term. 0: it is of an ancestor, and stays open. */
     /* These two count once it has ended: the index of the catalog at its last push, and the time of
      * the earliest item that was written since. Results of rules are left out, because they are
      * computed again. INT64_MAX: there is none. */
@@ -39,11 +40,17 @@ struct lineage {
 
 /* ---- These are pure. ---- */
 
+/* Returns whether there is a tenure, and the newest one has ended. */
+bool tide__tenures_have_ended(const struct tenures *tenures);
 /* Returns the tenures for a manifest that is written in the tenure with this id. */
 struct tenures tide__tenures_next(const struct tenures *logged, uint64_t id);
 /* Returns whether another copy has had all pushes of the newest tenure of `own`. `other` must be
  * from a later manifest than the last one of `own`. */
 bool tide__tenures_contain(const struct tenures *other, const struct tenures *own);
+
+/* Returns whether the process that has written a manifest has never led this copy of a shard. It is
+ * false if either has no tenures. */
+bool tide__tenures_are_foreign(const struct tenures *of_manifest, const struct tenures *own);
 
 /* The message borrows from the tenures. */
 void tide__tenures_to_message(const struct tenures *tenures, History__Tenures *out);
@@ -60,6 +67,8 @@ void tide__lineage_note_push(struct shard_state *state, enum tide_signal_id sign
 /* Takes the tenures of a manifest that the shard logs in a term, or NULL for none. Under
  * state->lock. */
 void tide__lineage_set(struct shard_state *state, const History__Tenures *message, uint64_t term);
+/* Makes the lineage of a parent that of its new shard, which has another log. */
+void tide__lineage_inherit(struct shard_state *state);
 
 /* The part of a checkpoint. It must not be copied, and borrows from the state. */
 struct lineage_message {

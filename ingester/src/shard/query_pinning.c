@@ -423,7 +423,9 @@ static bool has_unknown_child(const struct shard_state *state, uint32_t shard_co
            epoch >= shard_count;
 }
 
-bool tide__awaits_comparison(struct tide_ingester *ingester, uint32_t shard)
+/* The disks may have gone back to a snapshot. Only the leader's first look at the store shows that,
+ * and begins the replay of what the shard lacks. Returns whether reads still wait for that look. */
+static bool awaits_comparison(struct tide_ingester *ingester, uint32_t shard)
 {
     int64_t unset_ms = 0;
 
@@ -444,7 +446,7 @@ static bool await_comparison(struct tide_ingester *ingester, uint32_t id,
                              const struct tide_query_limits *limits)
 {
     struct tide_shard *shard =
-        tide__awaits_comparison(ingester, id) ? tide__shard_use(ingester, id) : NULL;
+        awaits_comparison(ingester, id) ? tide__shard_use(ingester, id) : NULL;
 
     if (shard == NULL)
         return true;
@@ -453,7 +455,7 @@ static bool await_comparison(struct tide_ingester *ingester, uint32_t id,
 
     tide_raft_group_stats(shard->group, &stats);
     tide__shard_release(shard);
-    while (leads && tide__awaits_comparison(ingester, id) &&
+    while (leads && awaits_comparison(ingester, id) &&
            (limits == NULL || tide_query_check(limits) == TIDE_OK))
         tide_clock_sleep_ms(COMPARISON_POLL_MS);
     return leads || tide_clock_wall_ms() - (int64_t)stats.term >= COMPARISON_WAIT_MS;
@@ -472,7 +474,7 @@ static enum tide_err drop_unfit(struct tide_pinned *pinned, uint32_t shard_count
 
     /* The waits of all shards begin now, so that they do not add up. */
     for (size_t i = 0; pinned->tenant.len > 0 && i < pinned->count; i++)
-        (void)tide__awaits_comparison(pinned->ingester, pinned->pins[i].shard);
+        (void)awaits_comparison(pinned->ingester, pinned->pins[i].shard);
     for (size_t i = 0; i < pinned->count; i++) {
         const struct tide_pin pin = pinned->pins[i];
         const bool is_attaching = atomic_load(&pin.state->is_attaching);

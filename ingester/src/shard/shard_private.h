@@ -450,6 +450,8 @@ struct tide_ingester {
 
     /* For each shard that this node leads: it may not write to the store. Relaxed: a hint. */
     _Atomic bool is_fenced[TIDE_SHARDS_MAX];
+    /* Until when that is taken for open, by tide_clock_mono_ms(). 0: nobody has asked yet. */
+    _Atomic int64_t role_open_until_ms[TIDE_SHARDS_MAX];
     pthread_mutex_t ownership_lock; /* Level 0. Held while a store is checked or claimed. */
 };
 
@@ -978,11 +980,11 @@ bool tide__kv_key_is_durable(const struct tide_ingester *ingester, struct tide_s
 TIDE_CHECK_RESULT enum tide_err tide__apply_put(struct tide_shard *shard, uint64_t index,
                                                 const Store__Put *put, enum tide_err *outcome);
 
-/* ---- query_pinning.c ---- */
+/* ---- signal_registry.c ---- */
 
-/* The disks may have gone back to a snapshot. Only the leader's first look at the store shows that,
- * and begins the replay of what the shard lacks. Returns whether reads still wait for that look. */
-bool tide__awaits_comparison(struct tide_ingester *ingester, uint32_t shard);
+/* Returns whether a leader may work on running totals (tide_total_ops). Those of a snapshot would
+ * contradict what the store has since, and its adoption ends them. */
+bool tide__shard_may_total(const struct tide_shard *shard);
 
 /* ---- delete.c ---- */
 
@@ -995,8 +997,9 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_deletion(struct tide_shard *shard, u
  * tide_deletion_ops.delete_plan and of the log. */
 TIDE_CHECK_RESULT enum tide_err tide__delete_in_heads(struct tide_shard *shard,
                                                       const struct tide_tombstone *t);
-/* Does the same, but only before lineage.written_from_ms, as that is when a step is applied. */
-TIDE_CHECK_RESULT enum tide_err tide__delete_old_items(struct tide_shard *shard,
+/* Does the same, but only before lineage.written_from_ms, as that is when a step is applied.
+ * Errors: also TIDE_ERR_CONFLICT, this is no longer the last tenure. */
+TIDE_CHECK_RESULT enum tide_err tide__delete_old_items(struct tide_shard *shard, uint64_t tenure,
                                                        const struct tide_tombstone *t);
 /* Refuses what tide_ingester_delete() would, before anything is done for it. Errors, with diag:
  * TIDE_ERR_INVALID, TIDE_ERR_LIMIT. */

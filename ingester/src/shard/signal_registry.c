@@ -2,8 +2,12 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/clock.h"
 #include "tide/base/idle.h"
 #include "tide/base/mem.h"
+
+/* A store that is away at the start holds up running totals for so long. */
+#define ROLE_WAIT_MS 30000
 
 struct signal_worker {
     struct signal_worker *next;
@@ -129,11 +133,15 @@ static void visit_heads(struct tide_shard *shard, uint32_t number, enum tide_sig
     tide__state_unref(state);
 }
 
-/* What is derived from the heads of a snapshot would contradict what the store has since. */
-static bool may_derive(struct tide_shard *shard)
+bool tide__shard_may_total(const struct tide_shard *shard)
 {
-    return tide__shard_proposes(shard) && !tide__awaits_comparison(shard->ingester, shard->id) &&
-           !atomic_load(&shard->ingester->is_fenced[shard->id]);
+    _Atomic int64_t *until_ms = &shard->ingester->role_open_until_ms[shard->id];
+    const int64_t now_ms = tide_clock_mono_ms();
+    int64_t unset_ms = 0;
+
+    if (shard->ingester->has_archive != NULL)
+        (void)atomic_compare_exchange_strong(until_ms, &unset_ms, now_ms + ROLE_WAIT_MS);
+    return now_ms >= atomic_load(until_ms) && !atomic_load(&shard->ingester->is_fenced[shard->id]);
 }
 
 static void visit_shards(struct tide_ingester *ingester, enum tide_signal_id signal,
@@ -144,7 +152,7 @@ static void visit_shards(struct tide_ingester *ingester, enum tide_signal_id sig
 
         if (shard == NULL)
             continue;
-        if (visitor->any != NULL || may_derive(shard))
+        if (visitor->any != NULL || (tide__shard_proposes(shard) && tide__shard_may_total(shard)))
             visit_heads(shard, i, signal, visitor);
         tide__shard_release(shard);
     }

@@ -311,7 +311,7 @@ enum tide_err tide__split_half(const struct shard_state *whole, uint32_t shard, 
         tide__backlog_renumber(half, TIDE_RAFT_FIRST_CHECKPOINT, 0);
         tide__kv_deinit(&half->kv);           /* The KV store stays in the initial shards. */
         tide__uploads_deinit(&half->uploads); /* Their objects have the names of the parent. */
-        tide__lineage_set(half, NULL, 0);     /* Its indexes are those of another log. */
+        tide__lineage_inherit(half);
         half->manifest = inherited_manifest(&half->manifest);
         half->cold_manifest = inherited_manifest(&half->cold_manifest);
     }

@@ -298,7 +298,8 @@ enum tide_err tide__mark_chosen(struct tide_head *head, uint32_t ref, struct tid
     for (size_t i = 0; err == TIDE_OK && i < out->count; i++) {
         out->refs[i] = s.refs[i];
         out->samples[i] = s.samples[i];
-        out->is_chosen[i] = tide_arena_new_array(batch->arena, s.samples[i].count + 1, sizeof(bool));
+        out->is_chosen[i] =
+            tide_arena_new_array(batch->arena, s.samples[i].count + 1, sizeof(bool));
         if (out->is_chosen[i] == NULL)
             err = TIDE_ERR_NO_MEMORY;
     }

@@ -193,10 +193,12 @@ static enum tide_err restore_choice(struct rechoice *c, size_t i, struct tide_ar
 
         if (is_wanted && record == c->ref && !c->now.is_chosen[i][k] && !c->moves_all)
             c->has_changed = c->moves_all = true;
-        if ((is_wanted && record == c->ref) || (is_wanted == c->now.is_chosen[i][k] && !c->moves_all))
+        if ((is_wanted && record == c->ref) ||
+            (is_wanted == c->now.is_chosen[i][k] && !c->moves_all))
             kept[count++] = (struct tide__chosen){.ts_ms = all->times_ms[k], .index = (uint32_t)k};
         else if (is_wanted)
-            err = tide__append_again(c->head, c->ref, tide__record(&c->head->records, c->ref), &one);
+            err =
+                tide__append_again(c->head, c->ref, tide__record(&c->head->records, c->ref), &one);
     }
     if (err != TIDE_OK || count == all->count)
         return err;
@@ -219,7 +221,8 @@ static enum tide_err cut_replicas(struct tide_head *head, uint32_t ref,
     enum tide_err err;
 
     tide__head_lock_write(head);
-    err = batch.arena == NULL ? TIDE_ERR_NO_MEMORY : tide__mark_chosen(head, ref, &batch, &c.before);
+    err =
+        batch.arena == NULL ? TIDE_ERR_NO_MEMORY : tide__mark_chosen(head, ref, &batch, &c.before);
     for (size_t i = 0; err == TIDE_OK && i < c.before.count; i++)
         err = cut_record(head, c.before.refs[i], &c.before.samples[i], range);
     while (err == TIDE_OK && c.has_changed) {

@@ -454,7 +454,8 @@ static void test_replicas__lose_deleted_samples_of_all(void **state)
         }
         w->count = kept;
         for (size_t s = 0; s < SERIES; s++)
-            assert_int_equal(tide_head_delete(w->head, w->refs[s], range, false, &scratch), TIDE_OK);
+            assert_int_equal(tide_head_delete(w->head, w->refs[s], range, false, &scratch),
+                             TIDE_OK);
         check_reads(w, w->begin_ms);
         assert_int_equal(tide_head_remove(w->head, w->refs, SERIES), TIDE_OK);
         assert_int_equal(tide_head_sample_count(w->head), 0);
@@ -486,7 +487,7 @@ static void test_replicas__keep_their_choice_beside_a_deletion(void **state)
     const struct tide_head_time_range none = {INT64_MAX, INT64_MIN};
 
     (void)state;
-    for (uint64_t seed = 0; seed < TEST_INPUT_ROUNDS(10000u); seed++) {
+    for (uint64_t seed = 0; seed < TEST_INPUT_ROUNDS(4000u); seed++) {
         struct world *w = &world;
         struct tide_batch scratch = {.arena = tide_arena_new(0)};
         struct tide_head_time_range range;

@@ -245,8 +245,6 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
         tide__observe_arrival(tenant->head, push);
     apply->newest_ms = newest_until(push, tide_min_i64(range.newest_ms, SENSIBLE_MS_MAX));
     apply->earliest_ms = oldest_since(push, range.oldest_ms);
-    for (uint32_t i = 0; i < push->exemplar_count; i++)
-        apply->earliest_ms = tide_min_i64(apply->earliest_ms, push->exemplars[i].exemplar.ts_ms);
     err = push->states != NULL ? tide__series_states_restore(tenant, push) : TIDE_OK;
     if (err == TIDE_OK)
         err = tide__resolve(applier, tenant, push, range, apply->no_new_series, &refs);

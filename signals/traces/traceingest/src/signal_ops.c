@@ -315,7 +315,8 @@ static void restart_totals(void *head, int64_t counted_before_ms)
     tide_span_metrics_restart(((struct trace_head *)head)->span_metrics, counted_before_ms);
 }
 
-static const struct tide_total_ops total_ops = {.restart = restart_totals};
+static const struct tide_total_ops total_ops = {.is_command = tide_span_command_is,
+                                                .restart = restart_totals};
 
 static const struct tide_archive_ops archive_ops = {
     .record = record,

@@ -352,10 +352,12 @@ struct tide_expiry_ops {
     enum tide_err (*expire)(void *head, int64_t now_ms, bool *removed);
 };
 
-/* For a head that derives running totals from its items. On the applier. */
+/* For a head that derives running totals from its items. */
 struct tide_total_ops {
+    /* Returns whether a push works on the totals, and has no items. Threads: any. */
+    bool (*is_command)(struct tide_slice push);
     /* Makes the totals begin at 0, because another copy of the shard has stored higher ones. The
-     * items before counted_before_ms are in those, and are not counted again. */
+     * items before counted_before_ms are in those, and are not counted again. On the applier. */
     void (*restart)(void *head, int64_t counted_before_ms);
 };
 

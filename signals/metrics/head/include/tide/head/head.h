@@ -325,8 +325,8 @@ TIDE_CHECK_RESULT enum tide_err tide_head_remove(struct tide_head *head, const u
  * kept from being chosen. Readers see all or none of that. scratch is for reading. Errors:
  * TIDE_ERR_NO_MEMORY, after which the head is unusable. */
 TIDE_CHECK_RESULT enum tide_err tide_head_delete(struct tide_head *head, uint32_t ref,
-                                                 struct tide_head_time_range range, bool keeps_choice,
-                                                 struct tide_batch *scratch);
+                                                 struct tide_head_time_range range,
+                                                 bool keeps_choice, struct tide_batch *scratch);
 /* Replaces the samples that tide_head_read() gets of an existing series. Readers see either the old
  * ones or the new ones. min_ms and max_ms are the time range in which they differ. Errors:
  * TIDE_ERR_NO_MEMORY, after which the head is unusable. */
