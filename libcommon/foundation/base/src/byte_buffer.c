@@ -15,8 +15,7 @@ void tide_buf_deinit(struct tide_buf *buf)
     *buf = (struct tide_buf){0};
 }
 
-/* Not inlined, so that the usual case of its callers stays short. */
-__attribute__((noinline)) static bool grow(struct tide_buf *buf, size_t bytes)
+bool tide_buf_grow(struct tide_buf *buf, size_t bytes)
 {
     size_t wanted;
     uint8_t *moved;
@@ -40,49 +39,6 @@ fail:
     return false;
 }
 
-static inline uint8_t *reserve(struct tide_buf *buf, size_t bytes)
-{
-    if (buf->failed)
-        return NULL;
-    if (buf->ptr == NULL || bytes > buf->capacity - buf->len)
-        if (!grow(buf, bytes))
-            return NULL;
-    return buf->ptr + buf->len;
-}
-
-uint8_t *tide_buf_reserve(struct tide_buf *buf, size_t bytes)
-{
-    return reserve(buf, bytes);
-}
-
-void tide_buf_add(struct tide_buf *buf, const void *bytes, size_t len)
-{
-    uint8_t *to;
-
-    if (len == 0)
-        return;
-    to = reserve(buf, len);
-    if (to == NULL)
-        return;
-    memcpy(to, bytes, len);
-    buf->len += len;
-}
-
-void tide_buf_slice(struct tide_buf *buf, struct tide_slice s)
-{
-    tide_buf_add(buf, s.ptr, s.len);
-}
-
-void tide_buf_byte(struct tide_buf *buf, uint8_t byte)
-{
-    uint8_t *to = reserve(buf, 1);
-
-    if (to == NULL)
-        return;
-    *to = byte;
-    buf->len++;
-}
-
 void tide_buf_str(struct tide_buf *buf, const char *text)
 {
     tide_buf_add(buf, text, strlen(text));
@@ -92,7 +48,7 @@ void tide_buf_printf(struct tide_buf *buf, const char *format, ...)
 {
     va_list args;
     va_list again;
-    uint8_t *to = reserve(buf, BUF_CAPACITY_MIN);
+    uint8_t *to = tide_buf_reserve(buf, BUF_CAPACITY_MIN);
     size_t room;
     int len;
 
@@ -103,7 +59,7 @@ void tide_buf_printf(struct tide_buf *buf, const char *format, ...)
     room = buf->capacity - buf->len;
     len = vsnprintf((char *)to, room, format, args);
     if (len >= 0 && (size_t)len >= room) {
-        to = reserve(buf, (size_t)len + 1);
+        to = tide_buf_reserve(buf, (size_t)len + 1);
         if (to != NULL)
             len = vsnprintf((char *)to, (size_t)len + 1, format, again);
     }
@@ -117,7 +73,7 @@ void tide_buf_printf(struct tide_buf *buf, const char *format, ...)
 
 void tide_buf_uvarint(struct tide_buf *buf, uint64_t v)
 {
-    uint8_t *to = reserve(buf, 10);
+    uint8_t *to = tide_buf_reserve(buf, 10);
 
     if (to != NULL)
         buf->len += (size_t)(tide_store_uvarint(to, v) - to);
@@ -148,9 +104,4 @@ void tide_buf_bytes(struct tide_buf *buf, struct tide_slice s)
 {
     tide_buf_uvarint(buf, s.len);
     tide_buf_slice(buf, s);
-}
-
-enum tide_err tide_buf_ok(const struct tide_buf *buf)
-{
-    return buf->failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }

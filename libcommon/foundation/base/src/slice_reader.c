@@ -3,33 +3,6 @@
 
 #include "tide/base/binary.h"
 
-void tide_get_fail(struct tide_reader *r)
-{
-    r->rest.len = 0; /* Without bytes, all that is read later fails too. */
-    r->failed = true;
-}
-
-/* Returns the next len bytes, or NULL after a failure. */
-static const uint8_t *take(struct tide_reader *r, uint64_t len)
-{
-    const uint8_t *at = r->rest.ptr;
-
-    if (len > r->rest.len) { /* Before any arithmetic on len, which the sender chose. */
-        tide_get_fail(r);
-        return NULL;
-    }
-    if (len > 0)
-        r->rest = (struct tide_slice){at + len, r->rest.len - (size_t)len};
-    return at;
-}
-
-uint8_t tide_get_byte(struct tide_reader *r)
-{
-    const uint8_t *at = take(r, 1);
-
-    return at == NULL ? 0 : *at;
-}
-
 uint8_t tide_get_kind(struct tide_reader *r, uint8_t max)
 {
     uint8_t v = tide_get_byte(r);
@@ -42,19 +15,19 @@ uint8_t tide_get_kind(struct tide_reader *r, uint8_t max)
 
 uint32_t tide_get_u32(struct tide_reader *r)
 {
-    const uint8_t *at = take(r, 4);
+    const uint8_t *at = tide_get_slice(r, 4).ptr;
 
     return at == NULL ? 0 : tide_load_le32(at);
 }
 
 uint64_t tide_get_u64(struct tide_reader *r)
 {
-    const uint8_t *at = take(r, 8);
+    const uint8_t *at = tide_get_slice(r, 8).ptr;
 
     return at == NULL ? 0 : tide_load_le64(at);
 }
 
-uint64_t tide_get_uvarint(struct tide_reader *r)
+uint64_t tide_get_long_uvarint(struct tide_reader *r)
 {
     const size_t len_max = r->rest.len < 10 ? r->rest.len : 10;
     uint64_t v = 0;
@@ -74,41 +47,19 @@ uint64_t tide_get_uvarint(struct tide_reader *r)
     return 0;
 }
 
-uint64_t tide_get_uvarint_max(struct tide_reader *r, uint64_t max)
-{
-    uint64_t v = tide_get_uvarint(r);
-
-    if (v <= max)
-        return v;
-    tide_get_fail(r);
-    return 0;
-}
-
 int64_t tide_get_varint(struct tide_reader *r)
 {
     return tide_unzigzag(tide_get_uvarint(r));
 }
 
-struct tide_slice tide_get_slice(struct tide_reader *r, uint64_t len)
-{
-    const uint8_t *at = take(r, len);
-
-    return at == NULL ? (struct tide_slice){0} : (struct tide_slice){at, (size_t)len};
-}
-
 void tide_get_copy(struct tide_reader *r, void *out, size_t len)
 {
-    const uint8_t *at = take(r, len);
+    const uint8_t *at = tide_get_slice(r, len).ptr;
 
     if (len > 0 && at == NULL)
         memset(out, 0, len);
     else if (len > 0)
         memcpy(out, at, len);
-}
-
-struct tide_slice tide_get_bytes(struct tide_reader *r)
-{
-    return tide_get_slice(r, tide_get_uvarint(r));
 }
 
 size_t tide_get_count(struct tide_reader *r, size_t item_bytes_min)

@@ -77,12 +77,35 @@ static inline void tide_buf_reset(struct tide_buf *buf)
     buf->len = 0;
     buf->failed = false;
 }
+/* The rare part of tide_buf_reserve(). Returns false and sets failed if there is no memory. */
+bool tide_buf_grow(struct tide_buf *buf, size_t bytes);
 /* Returns room for that many more bytes, or NULL and sets failed if there is no memory. The caller
  * adds what it has written to len. */
-uint8_t *tide_buf_reserve(struct tide_buf *buf, size_t bytes);
-void tide_buf_add(struct tide_buf *buf, const void *bytes, size_t len);
-void tide_buf_slice(struct tide_buf *buf, struct tide_slice s);
-void tide_buf_byte(struct tide_buf *buf, uint8_t byte);
+static inline uint8_t *tide_buf_reserve(struct tide_buf *buf, size_t bytes)
+{
+    if (buf->failed)
+        return NULL;
+    if ((buf->ptr == NULL || bytes > buf->capacity - buf->len) && !tide_buf_grow(buf, bytes))
+        return NULL;
+    return buf->ptr + buf->len;
+}
+static inline void tide_buf_add(struct tide_buf *buf, const void *bytes, size_t len)
+{
+    uint8_t *to = len == 0 ? NULL : tide_buf_reserve(buf, len);
+
+    if (to == NULL)
+        return;
+    memcpy(to, bytes, len);
+    buf->len += len;
+}
+static inline void tide_buf_slice(struct tide_buf *buf, struct tide_slice s)
+{
+    tide_buf_add(buf, s.ptr, s.len);
+}
+static inline void tide_buf_byte(struct tide_buf *buf, uint8_t byte)
+{
+    tide_buf_add(buf, &byte, 1);
+}
 void tide_buf_str(struct tide_buf *buf, const char *text);
 void tide_buf_printf(struct tide_buf *buf, const char *format, ...) TIDE_PRINTF(2, 3);
 void tide_buf_uvarint(struct tide_buf *buf, uint64_t v); /* LEB128, 1 to 10 bytes. */
@@ -92,7 +115,10 @@ void tide_buf_u64(struct tide_buf *buf, uint64_t v);
 /* Appends the length as a uvarint, then the bytes. */
 void tide_buf_bytes(struct tide_buf *buf, struct tide_slice s);
 /* Returns TIDE_ERR_NO_MEMORY if an append has failed. */
-TIDE_CHECK_RESULT enum tide_err tide_buf_ok(const struct tide_buf *buf);
+TIDE_CHECK_RESULT static inline enum tide_err tide_buf_ok(const struct tide_buf *buf)
+{
+    return buf->failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
 static inline struct tide_slice tide_buf_view(const struct tide_buf *buf)
 {
     return (struct tide_slice){buf->ptr, buf->len};
@@ -111,31 +137,71 @@ static inline struct tide_reader tide_reader(struct tide_slice s)
     return (struct tide_reader){s, false};
 }
 
+/* Makes the reader fail, if the caller finds a wrong value. */
+static inline void tide_get_fail(struct tide_reader *r)
+{
+    r->rest.len = 0; /* Without bytes, all that is read later fails too. */
+    r->failed = true;
+}
+
 /* The functions tide_get_* return the next value. If too few bytes are left, or a varint is longer
  * than 10 bytes, the reader fails, and remembers this as a tide_buf does. All further values are
  * then 0 or empty. So a caller reads a whole message and checks once at its end, with tide_get_ok()
  * or tide_get_end(). Counts and lengths never exceed the bytes that are left, even before that
  * check. */
-uint8_t tide_get_byte(struct tide_reader *r);
+static inline uint8_t tide_get_byte(struct tide_reader *r)
+{
+    if (r->rest.len == 0) {
+        tide_get_fail(r);
+        return 0;
+    }
+    r->rest.len--;
+    return *r->rest.ptr++;
+}
 /* Returns a byte for an enumeration, a flag or a boolean. A byte larger than max is a failure. */
 uint8_t tide_get_kind(struct tide_reader *r, uint8_t max);
 uint32_t tide_get_u32(struct tide_reader *r);
 uint64_t tide_get_u64(struct tide_reader *r);
-uint64_t tide_get_uvarint(struct tide_reader *r);
+/* The part of tide_get_uvarint() for values of several bytes. */
+uint64_t tide_get_long_uvarint(struct tide_reader *r);
+static inline uint64_t tide_get_uvarint(struct tide_reader *r)
+{
+    return r->rest.len > 0 && r->rest.ptr[0] < 0x80 ? tide_get_byte(r) : tide_get_long_uvarint(r);
+}
 /* Does the same, but a value larger than max is a failure. */
-uint64_t tide_get_uvarint_max(struct tide_reader *r, uint64_t max);
+static inline uint64_t tide_get_uvarint_max(struct tide_reader *r, uint64_t max)
+{
+    const uint64_t v = tide_get_uvarint(r);
+
+    if (v <= max)
+        return v;
+    tide_get_fail(r);
+    return 0;
+}
 int64_t tide_get_varint(struct tide_reader *r);
 /* Returns the next len bytes, borrowed. */
-struct tide_slice tide_get_slice(struct tide_reader *r, uint64_t len);
+static inline struct tide_slice tide_get_slice(struct tide_reader *r, uint64_t len)
+{
+    const uint8_t *at = r->rest.ptr;
+
+    if (len > r->rest.len) { /* Before any arithmetic on len, which the sender chose. */
+        tide_get_fail(r);
+        return (struct tide_slice){NULL, 0};
+    }
+    if (len > 0)
+        r->rest = (struct tide_slice){at + len, r->rest.len - (size_t)len};
+    return (struct tide_slice){at, (size_t)len};
+}
 /* Copies the next len bytes to out, or zeroes it on a failure. */
 void tide_get_copy(struct tide_reader *r, void *out, size_t len);
 /* Reads a length as a uvarint, and returns so many bytes, borrowed. */
-struct tide_slice tide_get_bytes(struct tide_reader *r);
+static inline struct tide_slice tide_get_bytes(struct tide_reader *r)
+{
+    return tide_get_slice(r, tide_get_uvarint(r));
+}
 /* Returns a count of items that take at least item_bytes_min each. If the rest cannot hold that
  * many, the reader fails and this returns 0. So the caller may allocate the items at once. */
 size_t tide_get_count(struct tide_reader *r, size_t item_bytes_min);
-/* Makes the reader fail, if the caller finds a wrong value. */
-void tide_get_fail(struct tide_reader *r);
 /* Return TIDE_ERR_CORRUPT if the reader has failed. tide_get_end() does so too if bytes are left.
  */
 TIDE_CHECK_RESULT enum tide_err tide_get_ok(const struct tide_reader *r);
