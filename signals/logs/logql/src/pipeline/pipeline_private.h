@@ -164,11 +164,13 @@ static inline void tide__runner_fail(struct tide_logql_runner *r, enum tide_err 
 /* Checks the deadline, and charges the runner's memory. */
 void tide__runner_check(struct tide_logql_runner *r);
 
+#define TIDE__CHECKED_WORK (1u << 20)
+
 /* Counts work, and checks the limits when enough has added up. Returns false after an error. */
 static inline bool tide__runner_work(struct tide_logql_runner *r, uint64_t work)
 {
     r->work += work;
-    if (r->work >= 1u << 20)
+    if (r->work >= TIDE__CHECKED_WORK)
         tide__runner_check(r);
     return r->err == TIDE_OK;
 }

@@ -10,6 +10,8 @@
 /* Most work of one search, which cannot be interrupted: see tide_regex_cost(). At worst that takes
  * ten seconds, but RE2's automaton nearly always needs a thousandth of it. */
 #define SEARCH_COST_MAX (UINT64_C(1) << 30)
+/* The work of beginning a batch. Pushes give many small ones, for which the clock is too dear. */
+#define BATCH_WORK (TIDE__CHECKED_WORK / 32)
 
 enum tide_err tide_logql_runner_new(const struct tide_logql_pipeline *pipeline,
                                     struct tide_query_limits *limits,
@@ -21,6 +23,7 @@ enum tide_err tide_logql_runner_new(const struct tide_logql_pipeline *pipeline,
         return TIDE_ERR_NO_MEMORY;
     r->pipeline = pipeline;
     r->memory.limits = limits;
+    r->work = TIDE__CHECKED_WORK; /* The first batch is checked at once. */
     r->texts = tide_arena_new(TEXTS_BYTES_MAX);
     if (r->texts == NULL) {
         tide_logql_runner_free(r);
@@ -120,7 +123,7 @@ enum tide_err tide_logql_runner_begin(struct tide_logql_runner *r,
         tide__runner_fail(r, TIDE_ERR_NO_MEMORY);
     r->reads_metadata = batch->metadata_offsets != NULL &&
                         tide_logs_hints_need_metadata(&r->pipeline->hints, batch->stream);
-    tide__runner_check(r);
+    (void)tide__runner_work(r, BATCH_WORK);
     return r->err;
 }
 
