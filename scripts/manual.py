@@ -4,6 +4,7 @@ made from its tables of options.
 
 Usage: scripts/manual.py [PROGRAM]
 tests/api/test_command_line.py checks that both are current."""
+import collections
 import pathlib
 import re
 import subprocess
@@ -19,6 +20,8 @@ REFERENCE_HEAD = """# Command line
 `tidemark help COMMAND` and `man tidemark` show the same text. The exit code is 0 after a success, 1
 after an error, and 2 if the command line is wrong. Some commands also use 3, as they describe.
 """
+# An option that so many commands describe alike stands once in the reference.
+COMMON_COMMANDS_MIN = 3
 HEAD = r""".\" scripts/manual.py generates this file.
 .TH TIDEMARK 1 "" "Tidemark" "User Commands"
 .SH NAME
@@ -115,25 +118,45 @@ def reference_row(command, name, help, commands):
     return "| %s | %s |\n" % (cell, markdown(help).replace("|", r"\|"))
 
 
-def reference_section(command, text, commands):
+def common_options(texts):
+    """Returns the description of each option that many commands share, by its name."""
+    counts = collections.Counter(row for text in texts for _, table in parts(text)[1] for row in table)
+    return {
+        name: help
+        for (name, help), count in reversed(counts.most_common())
+        if count >= COMMON_COMMANDS_MIN and name.startswith("--")
+    }
+
+
+def reference_table(command, title, table, commands):
+    head = "\n| %s | Description |\n|---|---|\n" % markdown(" ".join(title.split()))
+    return head + "".join(reference_row(command, name, help, commands) for name, help in table) if table else ""
+
+
+def reference_section(command, text, commands, common):
     synopsis, sections = parts(text)
     out = "\n## tidemark %s\n" % " ".join(command) if command else ""
     out += "\n```\n%s\n```\n" % synopsis
     for title, table in sections:
-        if table:
-            out += "\n| %s | Description |\n|---|---|\n" % markdown(" ".join(title.split()))
-            out += "".join(reference_row(command, name, help, commands) for name, help in table)
-        else:
-            out += "\n%s\n" % markdown(title)
+        shared = ["`%s`" % name.split()[0] for name, help in table if common.get(name) == help]
+        own = [(name, help) for name, help in table if common.get(name) != help]
+        out += reference_table(command, title, own, commands) if table else "\n%s\n" % markdown(title)
+        if shared:
+            out += "\n[Common options](#common-options): %s.\n" % ", ".join(shared)
     return out
 
 
 def generate(program):
     """Returns the text that each file should have, by its path."""
     texts = dict(helps(program))
+    common = common_options(texts.values())
+    sections = "".join(reference_section(command, text, texts, common) for command, text in texts.items())
     return {
         MANUAL: HEAD + "".join(manual_section(command, text) for command, text in texts.items()) + TAIL,
-        REFERENCE: REFERENCE_HEAD + "".join(reference_section(command, text, texts) for command, text in texts.items()),
+        REFERENCE: REFERENCE_HEAD
+        + sections
+        + "\n## Common options\n"
+        + reference_table((), "Options", sorted(common.items()), texts),
     }
 
 

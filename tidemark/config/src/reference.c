@@ -117,7 +117,8 @@ static void write_row(const struct config_table *table, const struct config_key 
     if (with_change)
         tide_buf_printf(out, " | %s%s", change_of(key),
                         (has & CONFIG_CLUSTER_WIDE) != 0 ? ", cluster-wide" : "");
-    tide_buf_printf(out, " | %s", key->help);
+    /* The key that is its default has the description. */
+    tide_buf_printf(out, " | %s", table->of_tenant && key->name != NULL ? "" : key->help);
     if (key->flag != NULL && !table->of_tenant)
         tide_buf_printf(out, " Flag: `%s`.", key->flag);
     tide_buf_str(out, " |\n");
