@@ -310,6 +310,20 @@ static void run_older_clone(void)
     outlive_clones();
 }
 
+/* The store is away, so it shows nothing of the last seconds. Only the heads have their writes. */
+static void take_snapshots_and_go_on(struct disk *snapshots[INGESTERS_MAX])
+{
+    requests_expect_service(false);
+    for (int i = 0; i < ingester_count; i++)
+        sim_machines[i].s3_fault = SIM_S3_DOWN;
+    sim_sleep(ARCHIVE_DELAY_US);
+    take_snapshots(snapshots);
+    model_clone();
+    sim_sleep(5 * SIM_SECOND);
+    stop_all();
+    faults_heal_s3();
+}
+
 /* Nothing tells an exact clone from its original, so it becomes the writer if it comes first. */
 static void run_exact_clone_first(void)
 {
@@ -318,10 +332,14 @@ static void run_exact_clone_first(void)
     reader_hold(true);
     workload_hold_deletions(true);
     stores_flush();
-    await_bad_moment();
-    stop_all();
-    take_snapshots(snapshots);
-    model_clone();
+    if (swarm_is_on("writes that the clone lacks", 50)) {
+        take_snapshots_and_go_on(snapshots);
+    } else {
+        await_bad_moment();
+        stop_all();
+        take_snapshots(snapshots);
+        model_clone();
+    }
     queries_expect_results(false);
     invariants_expect_writer(NETWORK_CLONE);
     start_clones(snapshots);

@@ -202,7 +202,6 @@ static enum tide_err restore_choice(struct rechoice *c, size_t i, struct tide_ar
     }
     if (err != TIDE_OK || count == all->count)
         return err;
-    TIDE_CODE_PROBE("head: a deletion changes the choice beside its range");
     c->has_changed = true;
     err = tide__gather(all, 1, kept, count, arena, &rest);
     if (err == TIDE_OK)
