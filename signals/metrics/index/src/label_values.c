@@ -15,7 +15,6 @@
  * Texts that are added during the listing are ignored. */
 #include "series_ref_set_private.h"
 
-#include "tide/base/integer.h"
 #include "tide/base/knobs.h"
 #include "tide/base/search.h"
 
@@ -26,7 +25,6 @@
 #define PROBES_GROWTH 4u
 /* Seeking a selected series in postings takes as long as reading the labels of this many series. */
 #define SEEK_COST 8u
-#define PREFETCH_SERIES 32u
 
 struct listing {
     const struct tide_index *index;
@@ -371,7 +369,6 @@ static void consider(struct listing *l, uint32_t ref, uint8_t *tried)
 static enum tide_err sweep(struct listing *l, uint8_t *tried)
 {
     uint32_t from = 0; /* The filter has skipped the series before this one. */
-    size_t prefetched = 0;
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < l->selected->count && l->open_count > 0; i++) {
@@ -380,10 +377,6 @@ static enum tide_err sweep(struct listing *l, uint8_t *tried)
         if (ref < from)
             continue;
         from = skip(l, ref);
-        if (from == ref && i >= prefetched) {
-            prefetched = tide_min_u64(i + PREFETCH_SERIES, l->selected->count);
-            tide_index_prefetch(l->index, &l->selected->refs[i], prefetched - i);
-        }
         if (from == ref)
             consider(l, ref, tried);
         err = step(l);
