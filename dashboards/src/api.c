@@ -48,10 +48,13 @@ static void request_end(struct request *r, enum tide_err err)
                       &r->body);
 }
 
-/* Call it after a read of stale_kv. */
-static bool may_be_stale(const struct request *r)
+/* Returns the result of a read of stale_kv, or TIDE_ERR_UNAVAILABLE if no leader has confirmed it.
+ */
+static enum tide_err confirmed(const struct request *r, enum tide_err err)
 {
-    return r->diag.text[0] != '\0';
+    return (err == TIDE_OK || err == TIDE_ERR_NOT_FOUND) && r->diag.text[0] != '\0'
+               ? TIDE_ERR_UNAVAILABLE
+               : err;
 }
 
 static enum tide_err visit_files(const struct request *r,
@@ -138,10 +141,8 @@ static void handle_list(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK)
         err = visit_files(&r, &visitor);
     if (err == TIDE_OK)
-        err = tide__dashboard_store_list(r.dashboards->stale_kv, r.tenant, list_summary, &listing,
-                                         &r.diag);
-    if (err == TIDE_OK && may_be_stale(&r))
-        list_warning(&listing, r.diag.text);
+        err = confirmed(&r, tide__dashboard_store_list(r.dashboards->stale_kv, r.tenant,
+                                                       list_summary, &listing, &r.diag));
     tide_json_array_end(&r.json);
     tide_json_array_end(&listing.warnings);
     tide_json_key_str(&r.json, "warnings");
@@ -201,10 +202,8 @@ static void handle_get(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK)
         err = find_file(&r, &search);
     if (err == TIDE_OK && !search.is_found)
-        err = tide__dashboard_store_get(r.dashboards->stale_kv, r.tenant, search.uid, &json,
-                                        &version, &r.diag);
-    if (err == TIDE_ERR_NOT_FOUND && may_be_stale(&r))
-        err = TIDE_ERR_UNAVAILABLE;
+        err = confirmed(&r, tide__dashboard_store_get(r.dashboards->stale_kv, r.tenant, search.uid,
+                                                      &json, &version, &r.diag));
     if (err == TIDE_OK)
         err = tide_buf_ok(&json);
     if (err == TIDE_OK) {
@@ -213,11 +212,6 @@ static void handle_get(void *context, struct tide_http_exchange *x)
         tide_json_key_str(&r.json, "dashboard");
         tide_json_raw(&r.json, tide_buf_view(&json));
         tide_json_object_end(&r.json);
-    }
-    if (err == TIDE_OK && may_be_stale(&r)) {
-        tide_json_field_array(&r.json, "warnings");
-        tide_json_str(&r.json, r.diag.text);
-        tide_json_array_end(&r.json);
     }
     tide_buf_deinit(&json);
     request_end(&r, err);

@@ -47,12 +47,10 @@ class CopysetOutage(unittest.TestCase):
 
         return first, wait_until(lambda: len(found := elsewhere()) in (1, 2) and found)[0]
 
-    def expect_stale_dashboards(self, querier):
-        for path in DASHBOARDS, DASHBOARDS + "/a":
-            self.assertIn("may have newer changes", "".join(querier.get(path).json().get("warnings", [])), path)
-        # The last replica cannot know that nobody has uploaded this one.
-        for method in "GET", "DELETE":
-            self.assertEqual(querier.request(method, DASHBOARDS + "/b").status, 503, method)
+    def expect_no_dashboards(self, querier):
+        """The last replica cannot know that nobody has changed or uploaded one."""
+        for method, path in ("GET", ""), ("GET", "/a"), ("GET", "/b"), ("DELETE", "/b"):
+            self.assertEqual(querier.request(method, DASHBOARDS + path).status, 503, (method, path))
 
     def test_other_tenants_are_served(self):
         self.manager = Alertmanager()
@@ -74,7 +72,7 @@ class CopysetOutage(unittest.TestCase):
         self.fire(tenant, "without a quorum")
         wait_until(lambda: b"is ready, but 1 of 2" in self.cluster.distributors[0].get("/-/ready").body)
         wait_until(lambda: b"without a quorum" in querier.get("/api/v1/alerts", tenant).body)
-        self.expect_stale_dashboards(querier)
+        self.expect_no_dashboards(querier)
 
         ruler.stop()
         ruler = self.cluster.add("r2", "ruler").start()

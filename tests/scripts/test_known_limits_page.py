@@ -7,7 +7,7 @@ import unittest
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/reference/known-limits.md"
 # Lower this number with each row that goes, and never raise it. A wrong result is a fault to mend, and what follows
 # from a protocol or a feature belongs on the page of that feature.
-ROWS = 37
+ROWS = 36
 
 
 def count_rows(text: str) -> int:

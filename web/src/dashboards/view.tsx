@@ -6,7 +6,7 @@ import { ApiError } from "../api";
 import { download } from "../export";
 import { parseDuration, plural } from "../format";
 import { ageClass, useLoaded } from "../loading";
-import { Empty, later, LoadView, Notes, Problem } from "../parts";
+import { Empty, later, LoadView, Problem } from "../parts";
 import { change, go, present, type Place } from "../place";
 import { changedHref, rangeIn, rangeParams, type Period, type TimeRange } from "../range";
 import { useSettings } from "../settings";
@@ -256,7 +256,6 @@ function Loaded({ place, stored, draft, onEdit, onEdited }: LoadedProps) {
       </div>
       <Problem what="Cannot show this dashboard." error={error} />
       <Problem what="Cannot change this dashboard." error={failure} />
-      <Notes texts={stored.warnings} />
       {count === 0 && !draft && (
         <Empty title="This dashboard has no panels.">{mayChange && <p>Choose “Edit”, and then “Add panel”.</p>}</Empty>
       )}

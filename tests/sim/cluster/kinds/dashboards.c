@@ -6,11 +6,8 @@ static bool list(struct query *query)
 {
     json_t *response = query_get(query, &(struct url){"/api/v1/dashboards"});
 
-    /* There are no files, so a warning can only say that the list may be stale. */
-    if (response == NULL || json_array_size(json_at(response, "warnings")) > 0) {
-        json_decref(response);
+    if (response == NULL)
         return false;
-    }
     EACH_ELEMENT (dashboard, json_at(response, "data")) {
         const struct item item = {.series = json_whole_number(json_at(dashboard, "uid"))};
 

@@ -20,8 +20,6 @@ export interface Stored {
   original?: Json;
   /** The tenant that its queries read, if it is not that of the settings. */
   tenant?: string;
-  /** Why it may lack recent changes. */
-  warnings?: string[];
 }
 
 /** Returns the JSON as it is stored. */
@@ -47,9 +45,9 @@ export async function listDashboards(signal?: AbortSignal): Promise<{ summaries:
 /** A dashboard of the server comes before a built-in one with the same uid. */
 export async function getDashboard(uid: string, signal?: AbortSignal): Promise<Stored> {
   try {
-    const { data, warnings } = await get<Stored>(pathOf(uid), {}, signal);
+    const { data } = await get<Stored>(pathOf(uid), {}, signal);
     const dashboard = classicOf(data.dashboard);
-    return { ...data, warnings, dashboard, original: dashboard === data.dashboard ? undefined : data.dashboard };
+    return { ...data, dashboard, original: dashboard === data.dashboard ? undefined : data.dashboard };
   } catch (error) {
     const dashboard = (await builtIn()).find((one) => one.uid === uid);
     if (!dashboard || isTransient(error)) throw error;
