@@ -108,7 +108,9 @@ enum tide_err tide__request_admit(struct tide__request *request, uint64_t bytes,
     request->inflight_bytes = bytes;
     tide_metric_add(request->kind->in_flight_bytes, (int64_t)bytes);
     err = options->admit != NULL ? options->admit(options->admit_context, diag) : TIDE_OK;
-    return err == TIDE_OK ? reserve(request, bytes, diag) : err;
+    /* The unpacked body and the pushes exist at the same time. Without room for both, other bodies
+     * would be let in, and arrive while these are written. */
+    return err == TIDE_OK ? reserve(request, bytes * PUSH_COPIES, diag) : err;
 }
 
 enum tide_err tide__request_grow(struct tide__request *request, uint64_t bytes,

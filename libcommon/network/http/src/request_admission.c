@@ -62,7 +62,10 @@ bool tide__http_body_room(struct tide_http_exchange *x, size_t len)
     if (wanted < needed)
         wanted = needed;
     /* Does not use the buffer's own doubling, which could exceed the announced size. */
+    struct tide_memory_consumer *outer = tide_memory_work_for(x->reservation.quota->consumer);
+
     moved = tide_mem_realloc(x->body.ptr, wanted);
+    tide_memory_work_for(outer);
     if (moved == NULL) {
         tide__http_refuse(x, 503, "out of memory");
         return false;
