@@ -583,7 +583,8 @@ void tide_memory_release_here(struct tide_memory_reservation reservation)
 bool tide__memory_budget_allows(size_t bytes)
 {
     const uint64_t line = of_capacity(TIDE_MEMORY_RULES_PERCENT);
-    /* Other writes may still fill what they have reserved, so free pages must go in time for that. */
+    /* Other writes may still fill what they have reserved, so free pages must go in time for that.
+     */
     const uint64_t coming = bytes > small_bytes() ? get(&budget.work) : 0;
 
     if (current == NULL || get(&budget.capacity) == 0 ||
