@@ -265,11 +265,16 @@ test("a panel says that its result is an estimate, and keeps other warnings for 
   assert.equal(await panel(page, "Load").getByText("quantile value").count(), 0);
 });
 
-test("a dashboard shows the warnings with which the server has sent it", async (t) => {
-  const body = JSON.stringify({ uid: "stale", title: "Stale", panels: [] });
+test("a dashboard that the server cannot read says why, and opens once it can", async (t) => {
+  const body = JSON.stringify({ uid: "away", title: "Away", panels: [] });
   assert.ok((await fetch(SERVER + "/api/v1/dashboards", { method: "POST", body })).ok);
-  const page = await open(t, SERVER + "/#dashboards");
-  await addWarnings(t, page, /\/api\/v1\/dashboards\/stale/);
-  await page.getByRole("link", { name: "Stale" }).click();
-  await page.getByText("resolution of 1h").waitFor();
+  const page = await open(t, SERVER + "/#dashboards", { quiet: true });
+  await page.route(/\/api\/v1\/dashboards\/away/, (route) =>
+    route.fulfill({ status: 503, json: { status: "error", error: "the shard has no leader" } }),
+  );
+  await page.getByRole("link", { name: "Away" }).click();
+  await page.getByText(/the shard has no leader/i).waitFor();
+  await page.unrouteAll();
+  await page.reload();
+  await page.getByText("This dashboard has no panels.").waitFor();
 });
