@@ -5,6 +5,7 @@
  * Each step only takes what the store has or has deleted, so it may be interrupted and repeated. */
 #include "history_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/code_probe.h"
 #include "tide/base/integer.h"
 #include "tide/base/log.h"
@@ -41,6 +42,7 @@ struct dropping {
 
 static enum tide_err drop(const struct dropping *d, struct tide_tombstone t)
 {
+    TIDE_ASSERT(d->decision->is_contained); /* Otherwise the heads may have the only copy. */
     t.max_ms = tide_min_i64(t.max_ms, d->decision->newest_ms);
     return t.min_ms <= t.max_ms && d->head->signal->deletions->has_items(d->head->data, &t)
                ? tide__delete_old_items(d->shard, d->decision->tenure, &t)

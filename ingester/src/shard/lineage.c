@@ -1,3 +1,4 @@
+/* Keeps the tenures of a shard as its log is applied. lineage_private.h says what they are. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"

@@ -29,8 +29,8 @@ struct tenures {
 
 struct lineage {
     struct tenures tenures;
-    uint64_t
-        term; /* The newest tenure ends with this term. 0: it is of an ancestor, and stays open. */
+    /* The newest tenure ends with this term. 0: it is of an ancestor, and stays open. */
+    uint64_t term;
     /* These two count once it has ended: the index of the catalog at its last push, and the time of
      * the earliest item that was written since. Results of rules are left out, because they are
      * computed again. INT64_MAX: there is none. */
